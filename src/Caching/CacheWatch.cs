@@ -6,8 +6,8 @@ namespace RaftKv.Caching;
 
 /// <summary>Watches the keys of the cache, and reports their changes to the copies and tags of this instance.</summary>
 /// <remarks>
-/// Invariant: copies stay while no watch runs. The next watch drops all of them and compares the tags, so it needs no change history:
-/// <c>LocalCopyTests</c>.
+/// Invariant: copies stay while no watch runs, unless the tenant was dropped. The next watch drops all of them and compares the tags, so it
+/// needs no change history: <c>LocalCopyTests</c>.
 /// </remarks>
 internal sealed partial class CacheWatch(Tenant tenant, string keyPrefix, LocalCopies copies, LocalTags tags, ILogger logger)
 {
@@ -39,6 +39,9 @@ internal sealed partial class CacheWatch(Tenant tenant, string keyPrefix, LocalC
             {
                 if (!_hasFailed && !stop.IsCancellationRequested)
                     LogWatchFailed(logger, e.Message);
+                // The next tenant of the name must not get these values.
+                if (Obstacles.Of(e) == Obstacle.NoTenant)
+                    copies.TryDropAll();
                 // After a restore all copies are outdated, and the next watch can begin at once.
                 if (e is HistoryCompactedException)
                     pause = TimeSpan.Zero;
@@ -70,7 +73,7 @@ internal sealed partial class CacheWatch(Tenant tenant, string keyPrefix, LocalC
     private async Task WatchAsync(CancellationToken stop)
     {
         var hasBegun = false;
-        await foreach (var batch in tenant.WatchAsync(keyPrefix, cancellationToken: stop).ConfigureAwait(false))
+        await foreach (var batch in tenant.Pin().WatchAsync(keyPrefix, cancellationToken: stop).ConfigureAwait(false))
         {
             if (!hasBegun)
             {

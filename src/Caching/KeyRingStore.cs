@@ -20,7 +20,7 @@ internal sealed class KeyRingStore(Tenant tenant, Catalogue catalogue)
 
     private const string Deleting = "deleting ", Deleted = "deleted ";
 
-    private readonly string _prefix = $"key-ring/{tenant.Client.Name}/";
+    private readonly string _prefix = KeyRingRecords.PrefixOf(tenant.Client.Name);
     private readonly byte[] _first = Encoding.UTF8.GetBytes($"key-ring-first/{tenant.Client.Name}");
 
     /// <summary>Opens the catalogue of a tenant's cluster.</summary>
@@ -56,7 +56,9 @@ internal sealed class KeyRingStore(Tenant tenant, Catalogue catalogue)
         catalogue.TryWriteAsync(new CatalogueUpdate().Put(KeyOf(IdOf(text)), Deleting + (RevokedIdOf(text) is null ? "" : text)), default);
 
     /// <summary>Gives each element one record and one copy, and completes deletions.</summary>
-    public async Task RepairAsync(CancellationToken cancellationToken)
+    public Task RepairAsync(CancellationToken cancellationToken) => new KeyRingStore(tenant.Pin(), catalogue).RepairPinnedAsync(cancellationToken);
+
+    private async Task RepairPinnedAsync(CancellationToken cancellationToken)
     {
         // The copies are read first. So if a deletion has removed one, its record shows the deletion.
         var copies = await ReadCopiesAsync(cancellationToken).ConfigureAwait(false);
@@ -134,9 +136,9 @@ internal sealed class KeyRingStore(Tenant tenant, Catalogue catalogue)
             .Select(d => (d.Key, d.Value)).ToList();
         foreach (var (id, copy) in copies)
         {
-            // The copy of a deleted element may have been read before the deletion.
-            if (!records.ContainsKey(id) || (deleted.ContainsKey(id)
-                && (await tenant.GetAsync(copy.Key, cancellationToken: cancellationToken).ConfigureAwait(false))?.Text == copy.Entry.Text))
+            // The copy may have been read before the deletion of its element, or from a former tenant of the name.
+            if ((!records.ContainsKey(id) || deleted.ContainsKey(id))
+                && (await tenant.GetAsync(copy.Key, cancellationToken: cancellationToken).ConfigureAwait(false))?.Text == copy.Entry.Text)
                 missing.Add((id, copy.Entry.Text));
         }
 

@@ -22,13 +22,21 @@ public interface IKeyRouter
     /// <summary>True if the router leads to a later tenant of the same name. Keys that are apart now can be in one partition of that one.</summary>
     bool FollowsName => false;
 
+    /// <summary>The router that all callers of the tenant's name share.</summary>
+    IKeyRouter ByName => this;
+
     /// <summary>The memory that counts the router's operations, and the name of their tenant; default if they have no limit.</summary>
     (RequestMemory? Memory, string Tenant) Account => default;
 
     /// <summary>
-    /// True if another router belongs to the same tenant on the same node. Operations of one can then use the other.
+    /// True if another router belongs to the same name on the same node. Operations of one can then use the other.
     /// </summary>
-    bool IsSameTenant(IKeyRouter other) => ReferenceEquals(this, other);
+    bool IsSameTenant(IKeyRouter other) => ReferenceEquals(ByName, other?.ByName);
+
+    /// <summary>Called with the id of a tenant that has answered an operation of this router, or may have applied it.</summary>
+    void OnReached(uint tenant)
+    {
+    }
 
     /// <summary>Returns the hash of a key. It decides the key's partition.</summary>
     ulong HashOf(ReadOnlySpan<byte> key);

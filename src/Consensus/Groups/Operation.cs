@@ -241,6 +241,9 @@ public abstract class Operation
 
     public IKeyRouter? Router => _router;
 
+    /// <summary>Id of the tenant to which the operation was sent last; 0 if it was not sent, and for the default tenant.</summary>
+    internal uint TenantId { get; set; }
+
     /// <summary>True if a write has its identity from its sender, and not from this node's session.</summary>
     internal virtual bool HasOwnIdentity => false;
 
@@ -428,6 +431,8 @@ public abstract class Operation
         _isDispatched = false;
         if (status == OperationStatus.Completed && HasMoved && _router?.TryReroute(this) is true)
             return;
+        if (TenantId != 0 && status is OperationStatus.Completed or OperationStatus.OutcomeUnknown)
+            _router?.OnReached(TenantId);
         var flight = Flight;
         Flight = null;
         ReturnToCaller();
@@ -522,6 +527,7 @@ public abstract class Operation
 
     private void ReturnToCaller()
     {
+        TenantId = 0;
         if (_reserved.Memory is { } memory)
         {
             memory.Add(_reserved.Tenant, -_reserved.Bytes);

@@ -31,6 +31,11 @@ public sealed record TenantRecord : CatalogueObject
     public required uint Id { get; init; }
 
     /// <summary>
+    /// Where a restored tenant was created, as <c>CLUSTER/ID</c> with the cluster's number in backups. Null if it has no other past than its own.
+    /// </summary>
+    public string? Origin { get; init; }
+
+    /// <summary>
     /// Number of partitions at creation. Jump hash distributes keys over these; divisions do not change it.
     /// </summary>
     [JsonPropertyName("roots")]

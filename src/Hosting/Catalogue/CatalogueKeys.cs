@@ -30,6 +30,9 @@ internal static class CatalogueKeys
     /// <summary>Key of the greatest revision of all dropped tenants.</summary>
     public static readonly byte[] LastRevision = "last-revision"u8.ToArray();
 
+    /// <summary>Followed by the number of each cluster from whose backup this one has restored all tenants.</summary>
+    public static readonly byte[] AncestorPrefix = "restored-from/"u8.ToArray();
+
     public static readonly byte[] TenantPrefix = TenantRecord.KeyOf("");
     public static readonly byte[] TokenPrefix = Encoding.UTF8.GetBytes(TokenRecord.Prefix);
     public static readonly byte[] WeightPrefix = "weight/"u8.ToArray();

@@ -5,6 +5,9 @@ namespace RaftKv.Hosting.Collections;
 /// <summary>Executes the encoded commands of a list, a sorted set or a stream, alone or in a transaction. It may keep them.</summary>
 internal interface ICommandAccess : ICollectionAccess
 {
+    /// <summary>Returns an access for the pages of a scan, which stays with one tenant. A transaction does so by itself.</summary>
+    ICommandAccess Pin() => this;
+
     /// <summary>Reads places or all elements. <paramref name="isLaterPage"/> is true for each page of a scan but the first.</summary>
     ValueTask<CollectionAnswer> QueryAsync(byte[] query, ReadOptions options, CancellationToken cancellationToken, bool isLaterPage = false);
 

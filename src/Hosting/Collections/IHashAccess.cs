@@ -3,6 +3,9 @@ namespace RaftKv.Hosting.Collections;
 /// <summary>Executes the calls of a <see cref="TenantHash{T}"/> or a <see cref="TenantSet"/> on bytes. It may keep the arguments.</summary>
 internal interface IHashAccess : ICollectionAccess
 {
+    /// <summary>Returns an access for the pages of a scan, which stays with one tenant. A transaction does so by itself.</summary>
+    IHashAccess Pin() => this;
+
     ValueTask<Entry?> GetAsync(byte[] field, ReadOptions options, CancellationToken cancellationToken);
 
     ValueTask<PutResult> PutAsync(byte[] field, byte[] value, WriteCondition condition, RequestOptions options, CancellationToken cancellationToken);

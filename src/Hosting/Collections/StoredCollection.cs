@@ -15,6 +15,8 @@ internal class StoredCollection(TenantClient client, byte[] key, ValueKind kind)
 
     protected ValueKind Kind => kind;
 
+    public ICommandAccess Pin() => new StoredCollection(client.Pin(), key, kind);
+
     public async ValueTask<long> CountAsync(ReadOptions options, CancellationToken cancellationToken) =>
         (await QueryAsync(CollectionCommands.Count(kind, key), options, cancellationToken).ConfigureAwait(false)).Count;
 

@@ -9,6 +9,8 @@ namespace RaftKv.Hosting.Collections;
 /// <summary>A hash or a set outside of a transaction.</summary>
 internal sealed class StoredHash(TenantClient client, byte[] key, ValueKind kind) : StoredCollection(client, key, kind), IHashAccess
 {
+    IHashAccess IHashAccess.Pin() => new StoredHash(Client.Pin(), Key, Kind);
+
     public async ValueTask<Entry?> GetAsync(byte[] field, ReadOptions options, CancellationToken cancellationToken)
     {
         var answer = await QueryAsync(HashQueries.Value(Kind, Key, field), options, cancellationToken).ConfigureAwait(false);

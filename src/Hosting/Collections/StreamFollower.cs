@@ -14,6 +14,7 @@ internal static class StreamFollower
     public static async IAsyncEnumerable<(StreamId Id, byte[] Fields)> FollowAsync(
         TenantClient client, byte[] key, StreamId? after, bool onlyNew, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
+        client = client.Pin();
         var signal = new KeySignal(client, key, cancellationToken);
         await using var disposal = signal.ConfigureAwait(false);
         for (StreamHead? known = null; ;)

@@ -98,10 +98,11 @@ public sealed class TenantHash<T> : TenantCollection
 
     private async IAsyncEnumerable<KeyValuePair<string, T>> ReadAllAsync(byte[] prefix, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
+        var access = _access.Pin();
         byte[]? cursor = null;
         do
         {
-            var page = await _access.ReadPageAsync(prefix, cursor, cancellationToken).ConfigureAwait(false);
+            var page = await access.ReadPageAsync(prefix, cursor, cancellationToken).ConfigureAwait(false);
             foreach (var (field, value) in page.Fields)
             {
                 var name = DecodeName(field, nameof(field));

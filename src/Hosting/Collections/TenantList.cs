@@ -88,8 +88,9 @@ public sealed class TenantList<T> : TenantCollection
 
     private async IAsyncEnumerable<T> ReadAllAsync(Places places, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        var answer = await _access.QueryAsync(FirstPage(places), default, cancellationToken).ConfigureAwait(false);
-        var last = answer.HasMore && places.Stop < -1 ? await ReadNameAsync(places.Stop, cancellationToken).ConfigureAwait(false) : null;
+        var access = _access.Pin();
+        var answer = await access.QueryAsync(FirstPage(places), default, cancellationToken).ConfigureAwait(false);
+        var last = answer.HasMore && places.Stop < -1 ? await ReadNameAsync(access, places.Stop, cancellationToken).ConfigureAwait(false) : null;
         for (var (left, isFirst) = (places.LimitFor(answer.Count), true); ; isFirst = false)
         {
             var page = HashQueries.ReadPage(answer);
@@ -102,15 +103,15 @@ public sealed class TenantList<T> : TenantCollection
 
             if (page.Cursor is null || left <= 0)
                 yield break;
-            answer = await _access.QueryAsync(HashQueries.Page(ValueKind.List, _access.Key, [], page.Cursor), default, cancellationToken, true)
+            answer = await access.QueryAsync(HashQueries.Page(ValueKind.List, _access.Key, [], page.Cursor), default, cancellationToken, true)
                 .ConfigureAwait(false);
         }
     }
 
     /// <summary>Returns the name of the element at a place, which changes at the ends do not shift. Without an element, it is empty.</summary>
-    private async ValueTask<byte[]> ReadNameAsync(long place, CancellationToken cancellationToken)
+    private async ValueTask<byte[]> ReadNameAsync(ICommandAccess access, long place, CancellationToken cancellationToken)
     {
-        var answer = await _access.QueryAsync(FirstPage(new(place, place)), default, cancellationToken, isLaterPage: true).ConfigureAwait(false);
+        var answer = await access.QueryAsync(FirstPage(new(place, place)), default, cancellationToken, isLaterPage: true).ConfigureAwait(false);
         return HashQueries.ReadPage(answer).Fields is [var (name, _)] ? name : [];
     }
 

@@ -54,10 +54,11 @@ public sealed class TenantSet : TenantCollection
 
     private async IAsyncEnumerable<string> ReadAllAsync(byte[] prefix, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
+        var access = _access.Pin();
         byte[]? cursor = null;
         do
         {
-            var page = await _access.ReadPageAsync(prefix, cursor, cancellationToken).ConfigureAwait(false);
+            var page = await access.ReadPageAsync(prefix, cursor, cancellationToken).ConfigureAwait(false);
             foreach (var (member, _) in page.Fields)
                 yield return DecodeName(member, "member");
             cursor = page.Cursor;

@@ -138,8 +138,9 @@ public sealed class TenantSortedSet : TenantCollection
     private async IAsyncEnumerable<ScoredMember> ReadAllAsync(
         double min, double max, Places places, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
+        var access = _access.Pin();
         var first = EncodePage(range => range with { Start = places.Start, Stop = places.Stop });
-        var answer = await _access.QueryAsync(first, default, cancellationToken).ConfigureAwait(false);
+        var answer = await access.QueryAsync(first, default, cancellationToken).ConfigureAwait(false);
         for (var left = places.LimitFor(answer.Count); ;)
         {
             var page = SortedSetQueries.ReadPage(answer);
@@ -150,7 +151,7 @@ public sealed class TenantSortedSet : TenantCollection
                 yield break;
             var stop = places.Stop < 0 ? places.Stop : left - 1;
             var next = EncodePage(range => range.After(page[^1].Place.Score, page[^1].Member) with { Stop = stop });
-            answer = await _access.QueryAsync(next, default, cancellationToken, isLaterPage: true).ConfigureAwait(false);
+            answer = await access.QueryAsync(next, default, cancellationToken, isLaterPage: true).ConfigureAwait(false);
         }
 
         byte[] EncodePage(Func<MemberRange, MemberRange> narrow) => CollectionCommands.Encode(into => SortedSetRangeCommand.Encode(

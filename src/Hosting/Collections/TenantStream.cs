@@ -90,10 +90,11 @@ public sealed class TenantStream<T> : TenantCollection
 
     private async IAsyncEnumerable<StreamEntry<T>> ReadAllAsync(StreamId after, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
+        var access = _access.Pin();
         for (StreamId? last = null; ;)
         {
             var query = StreamQueries.Page(_access.Key, after, last ?? StreamId.Max);
-            var answer = await _access.QueryAsync(query, default, cancellationToken, isLaterPage: last is not null).ConfigureAwait(false);
+            var answer = await access.QueryAsync(query, default, cancellationToken, isLaterPage: last is not null).ConfigureAwait(false);
             last ??= StreamQueries.ReadHead(answer).LastId;
             foreach (var (id, fields) in StreamQueries.ReadEntries(answer))
                 yield return ToEntry(after = id, fields);

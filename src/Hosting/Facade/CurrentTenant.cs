@@ -9,5 +9,6 @@ public sealed class CurrentTenant
     public required string Name { get; init; }
 
     /// <summary>Its keys, collections, queues and locks.</summary>
+    /// <remarks>After the tenant is dropped, calls throw <c>UnknownTenantException</c>, even if a new tenant has the name.</remarks>
     public required Tenant Tenant { get; init; }
 }

@@ -67,6 +67,9 @@ public sealed partial class Tenant
 
     internal TenantClient Client { get; }
 
+    /// <summary>Returns a handle that stays with the tenant which answers first.</summary>
+    internal Tenant Pin() => new(Client.Pin());
+
     /// <summary>Writes a value.</summary>
     /// <returns>Whether <see cref="WriteOptions.Condition"/> held and the value was written, and the revision of the record.</returns>
     public ValueTask<PutResult> PutAsync(

@@ -51,8 +51,10 @@ public sealed partial class TenantDirectory
         var sample = Open(TenantRecord.Default).Queue(queue, serializer).Stored;
         return new WorkerPool<T>(sample, options, ReadChangedAsync, name =>
         {
-            var current = new CurrentTenant { Name = name, Tenant = Open(name) };
-            return (current.Tenant.Queue(queue, serializer, options.Queue), (message, stop) => handler(message, current, stop));
+            return (Open(name).Queue(queue, serializer, options.Queue), HandleAsync);
+
+            Task HandleAsync(QueueMessage<T> message, CancellationToken stop) =>
+                handler(message, new CurrentTenant { Name = name, Tenant = new(message.Delivery.Source) }, stop);
         }).RunAsync(cancellationToken);
     }
 

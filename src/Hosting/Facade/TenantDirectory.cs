@@ -2,6 +2,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
+using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
 
 namespace RaftKv.Hosting.Tenants;
@@ -43,6 +44,7 @@ public sealed partial class TenantDirectory
     /// Returns a tenant to read and write its keys. Sends no request. If the tenant does not exist, its operations end
     /// with <see cref="UnavailableException"/>.
     /// </summary>
+    /// <remarks>Each call goes to the tenant that has the name then. A running transaction, scan or lock stays with its tenant.</remarks>
     /// <exception cref="ArgumentException">The name is not allowed.</exception>
     public Tenant Open(string name) => new(Parts.Clients.Open(name));
 
@@ -137,6 +139,8 @@ public sealed partial class TenantDirectory
     /// <summary>Lists the partitions that are on their way to another group.</summary>
     public IAsyncEnumerable<PartitionMoveDescription> ListMovesAsync(CancellationToken cancellationToken = default) =>
         _operations.ListMovesAsync(cancellationToken);
+
+    internal Task<TenantOrigins> ReadOriginsAsync(CancellationToken cancellationToken) => TenantOrigins.ReadAsync(Parts.Catalogue, cancellationToken);
 
     /// <inheritdoc cref="TenantAdministration.OpenOrCreate"/>
     internal Tenant OpenOrCreate(string name, TenantSettings? settings) => new(Parts.Administration.OpenOrCreate(name, settings));

@@ -1,5 +1,6 @@
 using System.Buffers;
 using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.Store;
@@ -90,7 +91,8 @@ internal static class KeyReads
         if (operation.Kind != OperationKind.Read
             || operation.Refusal is not null
             || cancellationToken.IsCancellationRequested
-            || !client.Executor.TryReadLocal(operation.Route, key, operation.Result, out found, out header))
+            || !client.Executor.TryReadLocal(operation.Route, key, operation.Result, out found, out header)
+            || (client.Keys is PinnedRouter pinned && !pinned.TryPinTo(operation.Route.Partition)))
             return false;
         client.Limiter?.CountBytes(operation.Result.Length);
         // The group creates the error for a key that holds no plain value.

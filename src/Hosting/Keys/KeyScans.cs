@@ -88,6 +88,7 @@ internal static class KeyScans
         ScanOptions options,
         [EnumeratorCancellation] CancellationToken cancellationToken)
     {
+        client = client.Pin();
         var count = (uint)(options.PageSize == 0 ? ScanOptions.DefaultPageSize : options.PageSize);
         for (var (page, isExclusive) = (new ScanPage([], from, true), false); page.HasMore; isExclusive = true)
         {

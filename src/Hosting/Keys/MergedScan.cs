@@ -33,17 +33,18 @@ internal sealed class MergedScan(TenantClient client, ScanOptions options, Actio
     /// <summary>Lists the entries from a key on, inclusive.</summary>
     public async IAsyncEnumerable<KeyEntry> RunAsync(ReadOnlyMemory<byte> from, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
+        var pinned = client.Pin();
         var isExclusive = false;
         var isSplit = false;
         do
         {
             // The quota does not count the pages that a split makes the scan read again.
-            var cursors = await Request(from, isExclusive, FirstSize, continues: isSplit)
+            var cursors = await Request(pinned, from, isExclusive, FirstSize, continues: isSplit)
                 .AskAllAsync((page, walk) => new Cursor(walk, page, FirstSize), cancellationToken).ConfigureAwait(false);
             var next = new PriorityQueue<Cursor, ReadOnlyMemory<byte>>(ByteOrder);
             isSplit = false;
             for (var i = 0; i < cursors.Count && !isSplit; i++)
-                isSplit = !await TryEnqueueAsync(cursors[i], next, cancellationToken).ConfigureAwait(false);
+                isSplit = !await TryEnqueueAsync(pinned, cursors[i], next, cancellationToken).ConfigureAwait(false);
             while (!isSplit && next.TryDequeue(out var first, out _))
             {
                 var entry = first.Page.Entries[first.Position++];
@@ -51,7 +52,7 @@ internal sealed class MergedScan(TenantClient client, ScanOptions options, Actio
                     yield return entry;
                 from = entry.Key;
                 isExclusive = true;
-                isSplit = !await TryEnqueueAsync(first, next, cancellationToken).ConfigureAwait(false);
+                isSplit = !await TryEnqueueAsync(pinned, first, next, cancellationToken).ConfigureAwait(false);
             }
         }
         while (isSplit);
@@ -59,7 +60,7 @@ internal sealed class MergedScan(TenantClient client, ScanOptions options, Actio
 
     /// <summary>Adds a cursor to the queue with its next key, if there is one. Returns false if its partition was split.</summary>
     private async ValueTask<bool> TryEnqueueAsync(
-        Cursor cursor, PriorityQueue<Cursor, ReadOnlyMemory<byte>> next, CancellationToken cancellationToken)
+        TenantClient pinned, Cursor cursor, PriorityQueue<Cursor, ReadOnlyMemory<byte>> next, CancellationToken cancellationToken)
     {
         while (cursor.Position == cursor.Page.Entries.Count && cursor.Page.HasMore)
         {
@@ -67,7 +68,7 @@ internal sealed class MergedScan(TenantClient client, ScanOptions options, Actio
             var grows = options.PageSize == 0 && cursor.PageSize < ScanOptions.DefaultPageSize;
             if (grows)
                 cursor.PageSize = Math.Min(cursor.PageSize * PageGrowth, ScanOptions.DefaultPageSize);
-            var (isSplit, page) = await Request(cursor.Page.Cursor, isExclusive: true, cursor.PageSize, continues: grows)
+            var (isSplit, page) = await Request(pinned, cursor.Page.Cursor, isExclusive: true, cursor.PageSize, continues: grows)
                 .AskAsync(cursor.Layout, cursor.Index, cancellationToken).ConfigureAwait(false);
             if (isSplit)
                 return false;
@@ -80,9 +81,9 @@ internal sealed class MergedScan(TenantClient client, ScanOptions options, Actio
         return true;
     }
 
-    private PartitionRequest<ScanPage> Request(ReadOnlyMemory<byte> from, bool isExclusive, int count, bool continues)
+    private PartitionRequest<ScanPage> Request(TenantClient pinned, ReadOnlyMemory<byte> from, bool isExclusive, int count, bool continues)
     {
-        return new(client, TenantChecks.Kind(options.Consistency), Encode, (operation, result) => ScanPage.Read(client, operation, result))
+        return new(pinned, TenantChecks.Kind(options.Consistency), Encode, (operation, result) => ScanPage.Read(client, operation, result))
         {
             Timeout = options.Timeout,
             Continues = continues,

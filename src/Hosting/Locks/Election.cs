@@ -61,14 +61,15 @@ public sealed class Election
                 $"{(options.IsShared ? "IsShared is true" : $"Permits is {options.Permits}")}, but an election has one leader: "
                 + "it allows only IsShared = false and Permits = 0.",
                 nameof(options));
+        var client = _client.Pin();
         while (true)
         {
-            var held = await _client.LockAsync(Name, options, cancellationToken).ConfigureAwait(false);
+            var held = await client.LockAsync(Name, options, cancellationToken).ConfigureAwait(false);
             try
             {
-                var leadership = new Leadership(_client, LeaderKey, held);
+                var leadership = new Leadership(client, LeaderKey, held);
                 if (options.IsBeyondQuota)
-                    await _client.PutBeyondQuotaAsync(LeaderKey, value, new() { Lock = held, Lease = held }, cancellationToken).ConfigureAwait(false);
+                    await client.PutBeyondQuotaAsync(LeaderKey, value, new() { Lock = held, Lease = held }, cancellationToken).ConfigureAwait(false);
                 else
                     await leadership.ProclaimAsync(value, cancellationToken).ConfigureAwait(false);
                 return leadership;
@@ -87,10 +88,7 @@ public sealed class Election
     }
 
     /// <summary>Returns the value that the leader publishes; null if there is no leader.</summary>
-    public async ValueTask<Proclamation?> GetLeaderAsync(CancellationToken cancellationToken = default) =>
-        await _client.GetAsync(Encoding.UTF8.GetBytes(LeaderKey), cancellationToken: cancellationToken).ConfigureAwait(false) is { } entry
-            ? new Proclamation(entry.Text, entry.Revision)
-            : null;
+    public ValueTask<Proclamation?> GetLeaderAsync(CancellationToken cancellationToken = default) => ReadLeaderAsync(_client, cancellationToken);
 
     /// <summary>
     /// Returns the leader's value, and each later change within about 200 ms; null while there is no leader. Values that
@@ -99,13 +97,19 @@ public sealed class Election
     public IAsyncEnumerable<Proclamation?> ObserveAsync(CancellationToken cancellationToken = default) =>
         new GuardedEnumerable<Proclamation?>(ObserveEachAsync(cancellationToken));
 
+    private async ValueTask<Proclamation?> ReadLeaderAsync(TenantClient client, CancellationToken cancellationToken) =>
+        await client.GetAsync(Encoding.UTF8.GetBytes(LeaderKey), cancellationToken: cancellationToken).ConfigureAwait(false) is { } entry
+            ? new Proclamation(entry.Text, entry.Revision)
+            : null;
+
     private async IAsyncEnumerable<Proclamation?> ObserveEachAsync([EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        var signal = new KeySignal(_client, Encoding.UTF8.GetBytes(LeaderKey), cancellationToken);
+        var client = _client.Pin();
+        var signal = new KeySignal(client, Encoding.UTF8.GetBytes(LeaderKey), cancellationToken);
         await using var disposal = signal.ConfigureAwait(false);
         for (var (isFirst, last) = (true, default(Proclamation)); ; isFirst = false)
         {
-            var now = await GetLeaderAsync(cancellationToken).ConfigureAwait(false);
+            var now = await ReadLeaderAsync(client, cancellationToken).ConfigureAwait(false);
             if (isFirst || now != last)
                 yield return now;
             last = now;

@@ -35,13 +35,13 @@ internal static class GuardRequests
     {
         var keys = StrictText.Encode(prefix, nameof(prefix));
         client.CheckKey(keys);
+        client = client.Pin();
         // After a split, both halves of a partition have its guards. Only the guard in the partition with the keys has an effect.
         var (hasKeys, isRemoved) = (false, false);
         var removal = new PartitionRequest<ResultStatus>(
             client, OperationKind.Write, operation => SetGuardCommand.Encode(operation.Command, keys, [], isGuarded: false), ReadStatus)
         {
-            // The walk begins again if the tenant was replaced.
-            BeforeStep = walk => (hasKeys, isRemoved) = (walk.Covers(client.Keys.HashOf(keys)), isRemoved && walk.Position.Start != 0),
+            BeforeStep = walk => hasKeys = walk.Covers(client.Keys.HashOf(keys)),
         };
         try
         {

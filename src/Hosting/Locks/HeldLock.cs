@@ -73,6 +73,8 @@ public sealed class HeldLock : IAsyncDisposable
     /// <summary>Partition and group of the lock, as this node knows them.</summary>
     internal PartitionRoute Route => _client.RouteOf(Key);
 
+    internal bool IsTenantDropped => _client.Dropped.IsCancellationRequested;
+
     internal uint Milliseconds => (uint)_timeToLive.TotalMilliseconds;
 
     /// <summary>Time between two renewals. The time to live allows two more attempts.</summary>
@@ -185,7 +187,7 @@ public sealed class HeldLock : IAsyncDisposable
         catch (Exception e) when (e is RaftKvException or ObjectDisposedException)
         {
             // If the outcome is unknown, or the node is disposed, the lock ends after its time to live.
-            return e is not (UnavailableException or ClientAccessException);
+            return IsTenantDropped || e is not (UnavailableException or ClientAccessException);
         }
     }
 
@@ -204,7 +206,9 @@ public sealed class HeldLock : IAsyncDisposable
         }
         catch (Exception e) when (e is RaftKvException or ObjectDisposedException)
         {
-            // There is time for more attempts. Lost fires when it is over.
+            // After other failures there is time for more attempts. Lost fires when it is over.
+            if (IsTenantDropped)
+                MarkLost();
         }
     }
 }

@@ -114,7 +114,7 @@ internal sealed class LockRenewer : IDisposable
             // Stays only if an exception prevents the next schedule.
             _timer.Change(LongestPause, Timeout.InfiniteTimeSpan);
             var now = Now;
-            foreach (var ended in _held.Where(held => held.EndsAt < Now))
+            foreach (var ended in _held.Where(held => held.EndsAt < Now || held.IsTenantDropped))
                 ended.MarkLost();
             _held.RemoveWhere(static held => held.IsLost || held.Lost.IsCancellationRequested);
             if (now < _next && _held.Count > 0)

@@ -37,7 +37,7 @@ internal static class LockRequests
 
     public static async Task<LockState> AcquireLockAsync(
         this TenantClient client, string name, string owner, LockOptions options = default, CancellationToken cancellationToken = default) =>
-        await client.CreateClaim(name, owner, options with { Owner = owner }).RunAsync(cancellationToken).ConfigureAwait(false);
+        await client.Pin().CreateClaim(name, owner, options with { Owner = owner }).RunAsync(cancellationToken).ConfigureAwait(false);
 
     public static ValueTask<LockState> RenewLockAsync(
         this TenantClient client,
@@ -129,6 +129,7 @@ internal static class LockRequests
         this TenantClient client, string name, LockOptions options, CancellationToken cancellationToken)
     {
         var owner = options.Owner ?? $"{client.Context.InstanceName}/{RandomNumberGenerator.GetHexString(16, lowercase: true)}";
+        client = client.Pin();
         var claim = client.CreateClaim(name, owner, options);
         var state = await claim.RunAsync(cancellationToken).ConfigureAwait(false);
         var held = state.IsHeld

@@ -1,4 +1,5 @@
 using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Hosting.Collections;
@@ -14,23 +15,30 @@ internal sealed class QueueDelivery
 
     private readonly Lock _gate = new();
     private readonly CancellationSignal _lost;
+    private readonly CancellationTokenRegistration _onDrop;
     private long _renewedAt;
     private volatile bool _isSettling;
     private volatile bool _hasEnded;
     private volatile bool _isCompleted;
 
     /// <param name="queue">The queue of the message.</param>
+    /// <param name="source">The pinned client that has taken the message.</param>
     /// <param name="message">The message.</param>
     /// <param name="askedAt">Timestamp of the node's clock before the take.</param>
-    public QueueDelivery(StoredQueue queue, TakenMessage message, long askedAt)
+    public QueueDelivery(StoredQueue queue, TenantClient source, TakenMessage message, long askedAt)
     {
         (Queue, Number, State, Value) = (queue, message.Number, message.State, message.Value);
         CanHaveReceipt = queue.CanExchange;
         _lost = new CancellationSignal(queue.Node.Logger, queue.Node.Time);
         Extend(askedAt);
+        Source = source;
+        _onDrop = source.Dropped.UnsafeRegister(static lost => _ = ((CancellationSignal)lost!).CancelAsync(), _lost);
     }
 
     public StoredQueue Queue { get; }
+
+    /// <summary>Stays with the tenant of the message. <see cref="Queue"/> may follow the name: a later tenant refuses the delivery's token.</summary>
+    public TenantClient Source { get; }
 
     public byte[] Number { get; }
 
@@ -76,6 +84,7 @@ internal sealed class QueueDelivery
 
     public void MarkLost()
     {
+        _onDrop.Unregister();
         if (!_hasEnded)
             _ = _lost.CancelAsync();
     }
@@ -158,6 +167,7 @@ internal sealed class QueueDelivery
             _lost.CancelAfter(Timeout.InfiniteTimeSpan);
         }
 
+        _onDrop.Unregister();
         Queue.Node.StopRenewing(this);
     }
 }

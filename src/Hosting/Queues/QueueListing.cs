@@ -63,6 +63,7 @@ internal static class QueueListing
     private static async IAsyncEnumerable<(ReadOnlyMemory<byte> Key, QueueDescription? Queue)> FindQueuesAsync(
         this TenantClient client, byte[]? after, ScanOptions options, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
+        client = client.Pin();
         var first = FirstQueueKey.ToArray();
         (byte[] From, byte[] End)[] ranges = after is not null && after.AsSpan().SequenceCompareTo(first) < 0
             ? [(after, first)] : [(after ?? first, []), ([], first)];

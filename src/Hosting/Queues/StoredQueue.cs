@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
@@ -25,6 +26,9 @@ internal sealed class StoredQueue
     private readonly byte[] _keys;
     private readonly int _hash;
 
+    // Equal for handles that always reach the same tenant of their name. Only those can share a command.
+    private readonly object? _pin;
+
     // Also has the keys to which messages move. Null for dead letters, which stay where they are.
     private readonly byte[]? _keysWithDeadLetters;
 
@@ -32,7 +36,8 @@ internal sealed class StoredQueue
     {
         (Client, Prefix, Options, _prefix) = (client, prefix, options, Encoding.UTF8.GetBytes(prefix));
         (DueKey, _keys) = (QueueKeys.DueOf(_prefix), QueueKeys.Encode(_prefix));
-        _hash = HashCode.Combine(client.Name, prefix);
+        _pin = client.Keys is PinnedRouter { Id: not 0 and var id } ? id : client.Keys as PinnedRouter;
+        _hash = HashCode.Combine(client.Name, prefix, _pin);
         _keysWithDeadLetters = prefix.EndsWith(DeadPrefixOf(""), StringComparison.Ordinal)
             ? null : QueueKeys.Encode(_prefix, QueueKeys.DeadOf(_prefix));
     }
@@ -78,6 +83,9 @@ internal sealed class StoredQueue
         var hash = SHA256.HashData(Encoding.UTF8.GetBytes(FormattableString.Invariant($"{Client.Name} {state.Origin} {prefix}")));
         return $"{Encoding.UTF8.GetString(number)}-{Convert.ToHexStringLower(hash, 0, 7)}";
     }
+
+    /// <summary>Returns the queue for work of several requests: see <see cref="TenantClient.Pin"/>.</summary>
+    public StoredQueue Pin() => new(Client.Pin(), Prefix, Options);
 
     /// <summary>Returns the transaction if the queue can take part in it.</summary>
     public TenantTransaction Check(TenantTransaction transaction)
@@ -146,7 +154,8 @@ internal sealed class StoredQueue
     public async Task<((long Wait, ulong Revision, List<QueueDelivery> Deliveries) Take, int? Room)> ExchangeAsync(int count, List<QueueItem> items)
     {
         var askedAt = Node.Time.GetTimestamp();
-        var result = new CommandResult(await SendAsync(EncodeExchange(count, items), null, CancellationToken.None).ConfigureAwait(false));
+        var source = Client.Pin();
+        var result = new CommandResult(await SendAsync(source, EncodeExchange(count, items), null, CancellationToken.None).ConfigureAwait(false));
         var (revision, answers) = (result.Revision, Array.Empty<byte>());
         var (wait, moved, messages) = items.Count == 0 ? QueueTakeCommand.ReadResult(result) : QueueExchangeCommand.ReadResult(result, out answers);
         int? room = items.Count == 0 ? null : QueueExchangeCommand.ReadRoom(result);
@@ -154,7 +163,7 @@ internal sealed class StoredQueue
         foreach (var item in items)
             item.SetResult(answers[item.Addition is null ? completion++ : addition++] != 0);
         QueueLog.DeadLetters(this, moved);
-        var deliveries = messages.ConvertAll(message => new QueueDelivery(this, message, askedAt));
+        var deliveries = messages.ConvertAll(message => new QueueDelivery(this, source, message, askedAt));
         if (deliveries.Exists(static delivery => delivery.IsLost))
         {
             // The answer came after the lease, so another worker may have the messages.
@@ -206,11 +215,14 @@ internal sealed class StoredQueue
     }
 
     /// <summary>Sends a command. Returns its encoded result, which is Ok.</summary>
-    public async ValueTask<byte[]> SendAsync(byte[] command, TimeSpan? timeout, CancellationToken cancellationToken)
+    public ValueTask<byte[]> SendAsync(byte[] command, TimeSpan? timeout, CancellationToken cancellationToken) =>
+        SendAsync(Client, command, timeout, cancellationToken);
+
+    private async ValueTask<byte[]> SendAsync(TenantClient client, byte[] command, TimeSpan? timeout, CancellationToken cancellationToken)
     {
         try
         {
-            return await Client.SendForQueueAsync(DueKey, command, timeout, cancellationToken).ConfigureAwait(false);
+            return await client.SendForQueueAsync(DueKey, command, timeout, cancellationToken).ConfigureAwait(false);
         }
         catch (WrongValueException e) when (e.Key.IsEmpty)
         {
@@ -233,7 +245,7 @@ internal sealed class StoredQueue
         }
     }
 
-    public bool HasSameKeys(StoredQueue other) => Client.IsSameTenant(other.Client) && Prefix == other.Prefix;
+    public bool HasSameKeys(StoredQueue other) => Client.IsSameTenant(other.Client) && Equals(_pin, other._pin) && Prefix == other.Prefix;
 
     public override bool Equals(object? obj) => obj is StoredQueue other && HasSameKeys(other)
         && (Options.MaxAttempts, Options.LeaseTime) == (other.Options.MaxAttempts, other.Options.LeaseTime);

@@ -131,7 +131,7 @@ public sealed class TenantQueue<T>
         ArgumentNullException.ThrowIfNull(id);
         ThrowInTransaction();
         return _stored.HasDeadLetters
-            ? AuditAsync(AuditTrail.RetryDeadLetters, id, () => _stored.DeadLetters.RemoveAsync(id, _stored, cancellationToken))
+            ? AuditAsync(AuditTrail.RetryDeadLetters, id, () => _stored.DeadLetters.Pin().RemoveAsync(id, _stored, cancellationToken))
             : Task.FromResult(false);
     }
 
@@ -143,7 +143,7 @@ public sealed class TenantQueue<T>
     {
         ArgumentNullException.ThrowIfNull(id);
         ThrowInTransaction();
-        return DiscardAsync(id, () => _stored.RemoveAsync(id, null, cancellationToken));
+        return DiscardAsync(id, () => _stored.Pin().RemoveAsync(id, null, cancellationToken));
     }
 
     /// <summary>Lists the messages in the order in which they are due, without taking them.</summary>
@@ -165,7 +165,7 @@ public sealed class TenantQueue<T>
     public async ValueTask ClearAsync(CancellationToken cancellationToken = default)
     {
         ThrowInTransaction();
-        await DiscardAsync("all", () => _stored.ClearAsync(cancellationToken)).ConfigureAwait(false);
+        await DiscardAsync("all", () => _stored.Pin().ClearAsync(cancellationToken)).ConfigureAwait(false);
     }
 
     /// <summary>Returns the same queue as part of a transaction, to add messages. Its other methods throw.</summary>
@@ -184,12 +184,13 @@ public sealed class TenantQueue<T>
     internal async Task<long> RetryDeadLettersAsync(Action<long>? progress, CancellationToken cancellationToken)
     {
         ThrowInTransaction();
+        var pinned = Pin();
         // Messages that fail again meanwhile must not prolong the call.
-        var (left, total) = (_stored.HasDeadLetters ? await DeadLetters.CountAsync(cancellationToken).ConfigureAwait(false) : 0, 0L);
+        var (left, total) = (_stored.HasDeadLetters ? await pinned.DeadLetters.CountAsync(cancellationToken).ConfigureAwait(false) : 0, 0L);
         for (var hasMore = true; hasMore && total < left;)
         {
             var steps = (int)Math.Min(left - total, QueueTakeCommand.MaxSteps);
-            (var moved, hasMore) = await _stored.ReviveAsync(steps, cancellationToken).ConfigureAwait(false);
+            (var moved, hasMore) = await pinned._stored.ReviveAsync(steps, cancellationToken).ConfigureAwait(false);
             total += moved;
             progress?.Invoke(total);
         }
@@ -220,10 +221,11 @@ public sealed class TenantQueue<T>
 
     private async IAsyncEnumerable<PeekedMessage<T>> PeekPagesAsync([EnumeratorCancellation] CancellationToken cancellationToken)
     {
+        var pinned = Pin();
         byte[]? next = null;
         do
         {
-            (var messages, next) = await PeekPageAsync(next, PeekedPage, int.MaxValue, cancellationToken).ConfigureAwait(false);
+            (var messages, next) = await pinned.PeekPageAsync(next, PeekedPage, int.MaxValue, cancellationToken).ConfigureAwait(false);
             foreach (var message in messages)
                 yield return message;
         }
@@ -255,6 +257,8 @@ public sealed class TenantQueue<T>
 
     private Task<TResult> AuditAsync<TResult>(string action, string messages, Func<Task<TResult>> work) =>
         AuditTrail.RecordAsync(_stored.Node.Audit, action, $"{messages} of queue {Name} of tenant {_stored.Client.Name}", work);
+
+    private TenantQueue<T> Pin() => new(Name, _serializer, _stored.Pin());
 
     private void ThrowInTransaction()
     {

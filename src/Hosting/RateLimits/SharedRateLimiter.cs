@@ -27,6 +27,7 @@ internal sealed partial class SharedRateLimiter : RateLimiter
     private readonly PermitQueue _queue;
     private volatile bool _isDisposed;
     private TokenBucket _local;
+    private uint? _tenantId;
     private long _localTime;
     private long _busyUntil;
     private int _calls;
@@ -53,12 +54,15 @@ internal sealed partial class SharedRateLimiter : RateLimiter
 
     /// <summary>
     /// Time since the last call. A partitioned limiter disposes idle limiters, which loses nothing that the cluster stores. So permits that only
-    /// the local bucket has counted keep the limiter busy until they have returned.
+    /// the local bucket has counted keep the limiter busy until they have returned. A limiter that is pinned to a dropped tenant is
+    /// idle at once, so that the next tenant of the name gets its own.
     /// </summary>
     public override TimeSpan? IdleDuration
     {
         get
         {
+            if (_client.Dropped.IsCancellationRequested)
+                return TimeSpan.MaxValue;
             lock (_gate)
                 return _calls == 0 && Now - _busyUntil is >= 0 and var idle ? TimeSpan.FromMilliseconds(idle) : null;
         }
@@ -241,9 +245,11 @@ internal sealed partial class SharedRateLimiter : RateLimiter
             return Refill().CountAvailable(_limit);
     }
 
-    /// <summary>Brings the local bucket to the present time, and returns it.</summary>
+    /// <summary>Brings the local bucket to the present time, and returns it. A new tenant of the name begins with a full one.</summary>
     private TokenBucket Refill()
     {
+        if (_client.Keys.Layout is { Tenant: var id } && (_tenantId ??= id) != id)
+            (_tenantId, _local, _refusal) = (id, new TokenBucket(_rate), (0, long.MinValue, 0));
         var now = Now;
         (_local, _localTime) = (_local.After(now - _localTime), now);
         return _local;

@@ -32,10 +32,28 @@ internal static class RouteLookup
     {
         if (client.Keys.Layout != outdated)
             return null;
-        var refresh = new Refresh(client.Clock);
-        client.Keys.Refresh(client.Executor.Now + TenantChecks.Nanoseconds(null, client.Timeout), refresh.End);
+        var refresh = BeginRefresh(client);
         // The routes may have been published meanwhile. Then this look-up is a second one, which can wait for a leader.
-        return client.Keys.Layout != outdated ? null : await refresh.Task.WaitAsync(cancellationToken).ConfigureAwait(false);
+        return client.Keys.Layout != outdated ? null : await refresh.WaitAsync(cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Returns a client for the tenant that has the name now, even if its first request comes much later. Does not wait.</summary>
+    public static TenantClient PinNow(this TenantClient client)
+    {
+        var pinned = client.Pin();
+        pinned.Keys.Refresh(client.Executor.Now + TenantChecks.Nanoseconds(null, client.Timeout), static _ => { });
+        return pinned;
+    }
+
+    /// <summary>Returns a client for a tenant whose id the caller has read from the catalogue.</summary>
+    /// <exception cref="UnavailableException">The catalogue did not answer.</exception>
+    public static async ValueTask<TenantClient> PinAsync(this TenantClient client, uint id, CancellationToken cancellationToken)
+    {
+        // A router that still has an earlier tenant would take this one for dropped.
+        if (client.Keys.Layout?.Tenant != id
+            && await BeginRefresh(client).WaitAsync(cancellationToken).ConfigureAwait(false) is { HasNoTenant: false } failure)
+            throw new UnavailableException(failure.Reason);
+        return client.Pin(id);
     }
 
     /// <summary>Waits until a tenant that was just opened knows its groups, and so their log times.</summary>
@@ -43,6 +61,13 @@ internal static class RouteLookup
     {
         if (await client.WaitForRoutesAsync(null, cancellationToken).ConfigureAwait(false) is { HasNoTenant: false } failure)
             throw PortRefusal.ToException(failure.Reason) ?? new UnavailableException(failure.Reason);
+    }
+
+    private static Task<(string Reason, bool HasNoTenant)?> BeginRefresh(TenantClient client)
+    {
+        var refresh = new Refresh(client.Clock);
+        client.Keys.Refresh(client.Executor.Now + TenantChecks.Nanoseconds(null, client.Timeout), refresh.End);
+        return refresh.Task;
     }
 
     private static bool ReadAnyAnswer(Operation operation)

@@ -22,6 +22,9 @@ internal sealed class TenantClient(
     // Completes when all writes that have waited for a feature level are submitted or have failed.
     private Task _delayedWrites = Task.CompletedTask;
 
+    // The client from which this one was pinned. The two keep one order of delayed writes.
+    private TenantClient? _parent;
+
     public IOperationExecutor Executor => _executor;
 
     public IKeyRouter Keys => keys;
@@ -49,7 +52,10 @@ internal sealed class TenantClient(
 
     public LevelGate? Level => Context.Level;
 
-    public WriteOrder Order => field ??= WriteOrder.Of(keys);
+    public WriteOrder Order => field ??= WriteOrder.Of(keys.ByName);
+
+    /// <summary>Fires when the tenant of a pinned client is known to be dropped. Read it after an answer. Callbacks must be quick.</summary>
+    public CancellationToken Dropped => keys is PinnedRouter pinned ? pinned.Dropped : default;
 
     /// <inheritdoc cref="WallTime.Of"/>
     public long WallNow => WallTime.Of(_executor);
@@ -81,7 +87,19 @@ internal sealed class TenantClient(
     /// <summary>Sends later operations to another executor.</summary>
     public void SetExecutor(IOperationExecutor next) => _executor = next;
 
-    /// <summary>True if the other client stands for the same tenant.</summary>
+    /// <summary>
+    /// Returns a client for work of several requests. It stays with one tenant, and never reaches a later one of the same name.
+    /// </summary>
+    /// <param name="id">Id of a tenant whose record the router has had; 0 for the tenant that answers first.</param>
+    public TenantClient Pin(uint id = 0) => keys is not TenantRouter { IsDefault: false } named ? this
+        : new(_executor, new PinnedRouter(named, id), limits, timeout, limiter, Context)
+        {
+            LimiterUser = LimiterUser,
+            Creation = Creation,
+            _parent = this,
+        };
+
+    /// <summary>True if the other client was opened with the same name.</summary>
     public bool IsSameTenant(TenantClient other) => keys.IsSameTenant(other.Keys);
 
     /// <summary>Returns the partition and the group of a key, as the router knows them.</summary>
@@ -136,7 +154,7 @@ internal sealed class TenantClient(
     public ValueTask<T> RunAtLevelAsync<T>(PendingOperation<T> operation, Func<PendingOperation<T>, T> read, CancellationToken cancellationToken)
     {
         var level = CommandEnvelope.Level(operation.Command.Span);
-        var isBehindOthers = !Volatile.Read(ref _delayedWrites).IsCompleted && KeepsOrder(operation, level);
+        var isBehindOthers = !Volatile.Read(ref (_parent ?? this)._delayedWrites).IsCompleted && KeepsOrder(operation, level);
         return (_executor.FeatureLevel >= level && !isBehindOthers) || cancellationToken.IsCancellationRequested
             ? RunAsync(operation, read, cancellationToken)
             : RunWhenRaisedAsync(operation, level, read, cancellationToken);
@@ -156,7 +174,7 @@ internal sealed class TenantClient(
         bool keepsOrder = false)
     {
         var turn = new Turn();
-        var earlier = keepsOrder ? Interlocked.Exchange(ref _delayedWrites, turn.Task) : Task.CompletedTask;
+        var earlier = keepsOrder ? Interlocked.Exchange(ref (_parent ?? this)._delayedWrites, turn.Task) : Task.CompletedTask;
         try
         {
             var left = TimeSpan.FromTicks((operation.Deadline - _executor.Now) / TimeSpan.NanosecondsPerTick);

@@ -13,7 +13,7 @@ public static class RaftKvTenantServiceCollectionExtensions
 {
     /// <summary>Adds the scoped service <see cref="CurrentTenant"/>. An injected <see cref="Tenant"/> stays the default tenant.</summary>
     /// <remarks>
-    /// The injection sends no request and creates no tenant. It throws an <see cref="UnknownTenantException"/> if the name is null, not allowed
+    /// The injection does not wait, and creates no tenant. It throws an <see cref="UnknownTenantException"/> if the name is null, not allowed
     /// or <c>default</c>. If no tenant has the name, the operations end with that exception.
     /// </remarks>
     /// <param name="services">Services of the application.</param>

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting;
@@ -38,9 +39,16 @@ internal sealed class TenantScope
         {
             null or "" => throw UnknownTenantException.Because("the resolver has named no tenant"),
             TenantRecord.Default => throw UnknownTenantException.Because("the resolver has named the default tenant, which is no customer's"),
-            var name when TenantDirectory.IsName(name) => new() { Name = name, Tenant = scope.GetRequiredService<TenantDirectory>().Open(name) },
+            var name when TenantDirectory.IsName(name) => new() { Name = name, Tenant = Open(scope, name) },
             _ => throw UnknownTenantException.Because("the resolver's name of the tenant is not 1 to 64 characters of A-Z a-z 0-9 _ . -"),
         };
+    }
+
+    private static Tenant Open(IServiceProvider scope, string name)
+    {
+        var client = scope.GetRequiredService<TenantDirectory>().Open(name).Client;
+        // Nodes limit the look-ups of a client that has logged in as a tenant. Its token opens no later tenant anyway.
+        return new(scope.GetService<RaftKvClient>()?.Tenant.Client.Name == name ? client.Pin() : client.PinNow());
     }
 
     private sealed record Resolver(IServiceProvider Root, Func<IServiceProvider, string?> FindName);

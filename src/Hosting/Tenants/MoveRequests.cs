@@ -31,7 +31,7 @@ internal sealed class MoveRequests(Catalogue catalogue, TenantPartitions partiti
         while ((await catalogue.FindMoveAsync(key, cancellationToken).ConfigureAwait(false)).Move is { } noted && !PartitionMoves.IsOver(noted))
             await catalogue.Clock.DelayAsync(Catalogue.PollInterval, cancellationToken).ConfigureAwait(false);
         // A partition that was split since then had arrived before.
-        var (record, _) = await catalogue.GetTenantAsync(name, cancellationToken).ConfigureAwait(false);
+        var (record, _) = await new PinnedRecord(catalogue, name, move.Owner).GetAsync(cancellationToken).ConfigureAwait(false);
         var now = record.Partitions.FirstOrDefault(p => p.Number == move.Partition);
         if (now.Number != 0 && now.Group != move.To)
             throw new GroupChangeException(
@@ -44,6 +44,7 @@ internal sealed class MoveRequests(Catalogue catalogue, TenantPartitions partiti
         if (TenantRules.CheckName(name) == TenantRecord.Default)
             throw new ArgumentException($"The default tenant's keys are in group {PartitionRoute.Default.Group}, and stay there.", nameof(name));
         var key = TenantRecord.KeyOf(name);
+        var tenant = new PinnedRecord(catalogue, name);
         var takesBack = false;
         var (begun, order) = await catalogue.UpdateAsync(PrepareAsync, cancellationToken).ConfigureAwait(false);
         if (order == 0 || !takesBack)
@@ -68,7 +69,7 @@ internal sealed class MoveRequests(Catalogue catalogue, TenantPartitions partiti
                 throw new ArgumentException(
                     $"Group {asked} does not exist or accepts no partitions; choose one of {string.Join(", ", ring.Groups.Select(g => g.Group))}.",
                     nameof(group));
-            var (record, revision) = await catalogue.GetTenantAsync(name, cancellationToken).ConfigureAwait(false);
+            var (record, revision) = await tenant.GetAsync(cancellationToken).ConfigureAwait(false);
             if (partition < 0 || partition >= record.Partitions.Count)
                 throw new ArgumentException(
                     $"Tenant {name} has no partition {partition}; its partitions are 0 to {record.Partitions.Count - 1}.", nameof(partition));

@@ -87,7 +87,8 @@ internal sealed class PartitionSplits(Catalogue catalogue, TenantClients clients
         // The tenant's quota of operations does not apply here: a tenant that has used it up would delay the others.
         if (await clients.OpenRecord(name).FindSeparableGuardAsync(cancellationToken).ConfigureAwait(false) is null)
             return true;
-        await records.ChangeAsync(name, static present => present with { TargetPartitionCount = 0 }, cancellationToken).ConfigureAwait(false);
+        await records.ChangeAsync(name, present => present.Id == record.Id ? present with { TargetPartitionCount = 0 } : present, cancellationToken)
+            .ConfigureAwait(false);
         return false;
     }
 }

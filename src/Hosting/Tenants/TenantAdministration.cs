@@ -142,7 +142,8 @@ internal sealed class TenantAdministration(
     private async Task AlterUnrecordedAsync(string name, Func<TenantSettings, TenantSettings> change, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(change);
-        var (present, _) = await catalogue.GetTenantAsync(TenantRules.CheckName(name), cancellationToken).ConfigureAwait(false);
+        var tenant = new PinnedRecord(catalogue, TenantRules.CheckName(name));
+        var (present, _) = await tenant.GetAsync(cancellationToken).ConfigureAwait(false);
         if (present is { Id: not 0, Partitions.Count: 1 }
             && Next(present).Partitions > 1
             && await clients.Open(name).FindSeparableGuardAsync(cancellationToken).ConfigureAwait(false) is { } guard)
@@ -152,7 +153,7 @@ internal sealed class TenantAdministration(
                 nameof(change));
         if (catalogue.Executor.FeatureLevel < PartitionQuota.ElementsLevel && LacksLevelFor(Next(present)))
             await WaitForLevelAsync(cancellationToken).ConfigureAwait(false);
-        await records.ChangeAsync(name, Changed, cancellationToken).ConfigureAwait(false);
+        await records.ChangeAsync(tenant, Changed, cancellationToken).ConfigureAwait(false);
         await databases.FollowTenantAsync(present.Id, cancellationToken).ConfigureAwait(false);
 
         TenantSettings Next(TenantRecord record) =>

@@ -54,13 +54,19 @@ internal sealed class TenantRecords(Catalogue catalogue, TenantPartitions partit
                 .Require(CatalogueKeys.LastRestore, lastRestore);
             if (owner is not null)
                 update.Require(TenantRecord.KeyOf(owner), ownerRevision);
+            else
+                await catalogue.ClearKeyRingAsync(update, name, cancellationToken).ConfigureAwait(false);
             update.Put(key, record.Write()).Put(change.Key, change.Write());
             SetShare(update, name, record);
         }
     }
 
-    public async Task ChangeAsync(string name, Func<TenantRecord, TenantRecord> change, CancellationToken cancellationToken)
+    public Task ChangeAsync(string name, Func<TenantRecord, TenantRecord> change, CancellationToken cancellationToken) =>
+        ChangeAsync(new PinnedRecord(catalogue, name), change, cancellationToken);
+
+    public async Task ChangeAsync(PinnedRecord tenant, Func<TenantRecord, TenantRecord> change, CancellationToken cancellationToken)
     {
+        var name = tenant.Name;
         var key = TenantRecord.KeyOf(name);
         var (written, _) = await catalogue.UpdateAsync(PrepareAsync, cancellationToken).ConfigureAwait(false);
         if (written is not null)
@@ -68,7 +74,7 @@ internal sealed class TenantRecords(Catalogue catalogue, TenantPartitions partit
 
         async Task<TenantChange?> PrepareAsync(CatalogueUpdate update)
         {
-            var (record, revision) = await catalogue.GetTenantAsync(name, cancellationToken).ConfigureAwait(false);
+            var (record, revision) = await tenant.GetAsync(cancellationToken).ConfigureAwait(false);
             var changed = change(record);
             update.Require(key, revision).Put(key, changed.Write());
             SetShare(update, name, changed);
@@ -88,6 +94,7 @@ internal sealed class TenantRecords(Catalogue catalogue, TenantPartitions partit
     /// </summary>
     public async Task<TenantRecord?> RemoveAsync(string name, CancellationToken cancellationToken)
     {
+        var tenant = new PinnedRecord(catalogue, name);
         var (removed, _) = await catalogue.UpdateAsync(PrepareAsync, cancellationToken).ConfigureAwait(false);
         if (removed is not null)
             await pending.FinishAsync(DropOf(name, removed), cancellationToken).ConfigureAwait(false);
@@ -95,7 +102,7 @@ internal sealed class TenantRecords(Catalogue catalogue, TenantPartitions partit
 
         async Task<TenantRecord?> PrepareAsync(CatalogueUpdate update)
         {
-            var entry = await catalogue.ReadTenantAsync(name, cancellationToken).ConfigureAwait(false);
+            var entry = await tenant.ReadAsync(cancellationToken).ConfigureAwait(false);
             if (entry is not null)
                 await AddRemovalAsync(update, name, entry, cancellationToken).ConfigureAwait(false);
             return entry?.Record;

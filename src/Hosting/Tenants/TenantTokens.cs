@@ -61,6 +61,7 @@ internal sealed class TenantTokens(Catalogue catalogue, NamedTokens namedTokens,
                 : $"A token with the role {TokenRoles.NameOf(role)} has no tenant.");
         if (timeToLive is { } time && (time < ShortestTokenLife || time > LongestTokenLife))
             throw new ArgumentException($"A token expires after {TokenLives}.");
+        var pinned = tenant is null ? null : new PinnedRecord(catalogue, TenantRules.CheckName(tenant));
         var token = NewToken();
         var key = TokenRecord.KeyOf(Encoding.UTF8.GetBytes(token));
         var nameKey = TokenRecord.NameKeyOf(name);
@@ -74,8 +75,7 @@ internal sealed class TenantTokens(Catalogue catalogue, NamedTokens namedTokens,
         {
             if (update.FollowsConflictOn(nameKey))
                 throw new TokenExistsException(name);
-            var (owner, revision) = tenant is null ? (null, 0)
-                : await catalogue.GetTenantAsync(TenantRules.CheckName(tenant), cancellationToken).ConfigureAwait(false);
+            var (owner, revision) = pinned is null ? (null, 0) : await pinned.GetAsync(cancellationToken).ConfigureAwait(false);
             var others = await namedTokens.ListAsync(cancellationToken).ConfigureAwait(false);
             if (others.Count(t => t.Tenant is null == tenant is null && t.TenantId == (owner?.Id ?? 0)) >= MaxTokens)
                 throw new ArgumentException($"{(tenant is null ? "The cluster" : $"Tenant {tenant}")} has {MaxTokens} tokens of this kind, and no "
@@ -196,8 +196,9 @@ internal sealed class TenantTokens(Catalogue catalogue, NamedTokens namedTokens,
 
     private async Task RemoveTokensAsync(string name, CancellationToken cancellationToken)
     {
-        await records.ChangeAsync(TenantRules.CheckName(name), record => record with { TokenHashes = [] }, cancellationToken).ConfigureAwait(false);
-        var (tenant, _) = await catalogue.GetTenantAsync(name, cancellationToken).ConfigureAwait(false);
+        var pinned = new PinnedRecord(catalogue, TenantRules.CheckName(name));
+        await records.ChangeAsync(pinned, record => record with { TokenHashes = [] }, cancellationToken).ConfigureAwait(false);
+        var (tenant, _) = await pinned.GetAsync(cancellationToken).ConfigureAwait(false);
         await namedTokens.RemoveAllAsync(t => NamedTokens.IsOf(t, tenant.Id), cancellationToken).ConfigureAwait(false);
     }
 

@@ -40,6 +40,7 @@ internal static class BatchRequests
         if (otherwise?.ConditionCount > 0)
             throw new ArgumentException(
                 "The second batch has conditions: only the first batch can have them.", nameof(otherwise));
+        client = client.Pin();
         var retry = new TransactionRetry(client.Executor, TenantChecks.Nanoseconds(options.Timeout, client.Timeout));
         while (true)
         {
@@ -98,7 +99,7 @@ internal static class BatchRequests
             // The request has counted as one operation, also if the batch has only conditions.
             if (operation.Refusal is null && batch.Count > 1)
                 client.Limiter?.CountOperations(batch.Count - 1);
-            batch.Address(operation);
+            batch.Address(operation, client.Keys);
         }
         catch
         {

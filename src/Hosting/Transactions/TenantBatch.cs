@@ -76,17 +76,17 @@ public sealed class TenantBatch : IDisposable
     /// <summary>Kind of the operation that applies the batch.</summary>
     internal OperationKind Kind => _hasWrites ? OperationKind.Write : OperationKind.Read;
 
-    /// <summary>Copies the batch into an operation, and routes the operation to the keys.</summary>
-    internal void Address(Operation operation)
+    /// <summary>Routes an operation to the keys. The router of the sender decides the tenant.</summary>
+    internal void Address(Operation operation, IKeyRouter keys)
     {
-        var found = new RequestKeys(_keys);
+        var found = new RequestKeys(keys);
         var areTogether = true;
         foreach (var hash in _hashes)
             areTogether &= found.TryAdd(hash);
         if (areTogether)
             operation.Address(found);
         else
-            operation.AddressTransaction(_keys);
+            operation.AddressTransaction(keys);
     }
 
     /// <summary>

@@ -24,6 +24,7 @@ internal static class TransactionRunner
         if (s_current.Value is { HasEnded: false })
             throw new InvalidOperationException(
                 "Transactions cannot be nested: the inner one would take effect even if the outer one failed. Use the delegate's own transaction.");
+        client = client.Pin();
         var retry = new TransactionRetry(client.Executor, TenantChecks.Nanoseconds(options.Timeout, client.Timeout));
         TransactionSnapshot? snapshot = null;
         while (true)

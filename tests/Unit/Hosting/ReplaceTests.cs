@@ -103,14 +103,30 @@ public sealed class ReplaceTests
         var creations = 0;
         var slow = new HeldUpExecutor(cluster.Groups)
         {
-            // The number of the cluster is drawn after the tenants were matched.
-            Before = operation => operation.Kind == OperationKind.Write && operation.Command.Span.IndexOf("backup-cluster"u8) >= 0
+            // Partitions are reserved after the tenants were matched.
+            Before = operation => operation.Kind == OperationKind.Write && operation.Command.Span.IndexOf("last-partition"u8) >= 0
                 && creations++ == 0
                 ? () => cluster.Tenants.CreateAsync("orders", new() { Partitions = 2 }) : null,
         };
         await RestoreAsync(slow);
         Assert.Equal(2, (await cluster.Tenants.Parts.Descriptions.ListPartitionsAsync("orders", default)).Count);
         Assert.True(await cluster.EndAsync());
+    }
+
+    [Fact]
+    public async Task A_drop_that_is_overtaken_does_not_drop_the_next_tenant_of_the_name()
+    {
+        using var cluster = await Cluster.CreateAsync();
+        var writes = 0;
+        var slow = new HeldUpExecutor(cluster.Groups) { Before = o => o.Kind == OperationKind.Write && writes++ == 0 ? CreateAgainAsync : null };
+        Assert.False(await new TenantDirectory(slow, () => null, CommandLimits.Default, TimeSpan.FromMinutes(1)).DropAsync("orders"));
+        Assert.Equal(0, (await cluster.Tenants.DescribeAsync("orders")).Keys);
+
+        async Task CreateAgainAsync()
+        {
+            await cluster.Tenants.DropAsync("orders");
+            await cluster.Tenants.CreateAsync("orders");
+        }
     }
 
     [Fact]

@@ -50,6 +50,20 @@ public sealed class TenantResolverTests : IAsyncLifetime
     }
 
     [ApiFact]
+    public async Task A_request_stays_with_its_customer_even_if_it_has_sent_nothing_yet()
+    {
+        await Tenants.CreateAsync("a");
+        var (used, unused) = (Resolve("a").Tenant, Resolve("a").Tenant);
+        await used.PutAsync("key", "old");
+        await UntilAsync(() => !unused.Client.Keys.FollowsName);
+        await Tenants.DropAsync("a");
+        await Tenants.CreateAsync("a");
+        Assert.Null(await Resolve("a").Tenant.GetAsync("key"));
+        foreach (var former in new[] { used, unused })
+            await Assert.ThrowsAsync<UnknownTenantException>(async () => await former.PutAsync("key", "old"));
+    }
+
+    [ApiFact]
     public async Task A_missing_customer_reaches_no_tenant()
     {
         foreach (var name in new[] { null, "", "default", "a/b", new string('a', 65) })

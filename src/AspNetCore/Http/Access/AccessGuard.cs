@@ -56,6 +56,8 @@ internal sealed class AccessGuard(
         try
         {
             grant = administrators.Find(TokenHeader.Of(context.Request)) ?? await FindAsync(context, access);
+            if (grant is { Tenant: { } own } && own == TenantOf(context, access))
+                await RequestTenant.AdmitAsync(context, tenants!, grant);
         }
         catch (RaftKvException e)
         {

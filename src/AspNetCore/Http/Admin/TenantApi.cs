@@ -1,3 +1,4 @@
+using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.AspNetCore.Http;
@@ -15,6 +16,9 @@ internal static class TenantApi
         app.MapGet("/v1/tenants", (HttpContext context) => ApiResponse.WriteAsync(context, async () =>
             ApiResponse.Ok(await tenants.ListAsync(context.RequestAborted).ToListAsync(context.RequestAborted))))
             .WithMetadata(new RouteDescription("listTenants", "Returns all tenants, the default one first.", typeof(List<TenantDescription>)));
+        app.MapGet("/v1/tenant-origins", (HttpContext context) => ApiResponse.WriteAsync(context, async () =>
+            ApiResponse.Ok(await tenants.ReadOriginsAsync(context.RequestAborted))))
+            .WithMetadata(new RouteDescription("getTenantOrigins", "Returns where each tenant was created.", typeof(TenantOrigins)));
         app.MapGet("/v1/tenants/{name}",
             (HttpContext context, string name) => ApiResponse.WriteAsync(context,
             async () => ApiResponse.Ok(await tenants.DescribeAsync(name, context.RequestAborted))))

@@ -39,7 +39,7 @@ internal static class KeyApi
     public static void Map(IEndpointRouteBuilder routes, TenantDirectory tenants)
     {
         routes.MapGet("/v1/tenants/{name}/keys", (HttpContext context, string name) =>
-            ApiResponse.WriteAsync(context, () => ListAsync(context, tenants.Open(name))))
+            ApiResponse.WriteAsync(context, () => ListAsync(context, tenants.Open(context, name))))
             .WithMetadata(new RouteDescription("listKeys", "Returns keys in byte order, with their kinds and without values.", typeof(KeyList))
             {
                 Parameters =
@@ -55,12 +55,12 @@ internal static class KeyApi
             using var memory = Memory.Begin(name);
             try
             {
-                await ReadAsync(context, tenants.Open(name), memory);
+                await ReadAsync(context, tenants.Open(context, name), memory);
             }
             catch (WrongValueException e)
             {
                 // The key can also be a lock.
-                if (!await tenants.Open(name).Client.IsCollectionAsync(ByteQuery.KeyOf(context), context.RequestAborted))
+                if (!await tenants.Open(context, name).Client.IsCollectionAsync(ByteQuery.KeyOf(context), context.RequestAborted))
                     throw;
                 throw new WrongValueException($"{e.Message} For a collection, use GET /v1/tenants/{name}{ElementApi.EndOfHint}");
             }
@@ -79,7 +79,7 @@ internal static class KeyApi
         routes.MapPut("/v1/tenants/{name}/keys/{**key}", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
             using var memory = Memory.Begin(name);
-            await PutAsync(context, tenants.Open(name), memory);
+            await PutAsync(context, tenants.Open(context, name), memory);
             return ApiResponse.NoContent;
         })).WithMetadata(new RouteDescription("putKey", "Writes the body as the value of a key.")
         {
@@ -95,7 +95,7 @@ internal static class KeyApi
         });
         routes.MapDelete("/v1/tenants/{name}/keys/{**key}", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
-            await DeleteAsync(context, tenants.Open(name));
+            await DeleteAsync(context, tenants.Open(context, name));
             return ApiResponse.NoContent;
         })).WithMetadata(new RouteDescription("deleteKey", "Deletes a key.") { Parameters = [KeyCondition.Match, KeyCondition.NoneMatch] });
     }

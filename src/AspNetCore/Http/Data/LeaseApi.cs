@@ -19,7 +19,7 @@ internal static class LeaseApi
             var options = new LockOptions { TimeToLive = LockRequest.ToTimeToLive(request.TtlMs), Wait = TimeSpan.Zero };
             // LockAcquisition asks for the outcome itself, and follows it with other writes.
             RequestNotes.SetWriteRole(context, WriteRole.None);
-            var state = await tenants.Open(name)
+            var state = await tenants.Open(context, name)
                 .AcquireLockAsync(LockApi.NameOf(context), $"lease-{Guid.NewGuid():N}", options, context.RequestAborted);
             return state.IsHeld ? ApiResponse.Created(state)
                 : throw new ProblemException(ProblemCode.AlreadyExists, "A lease or lock with this name exists; nothing was changed.");
@@ -33,7 +33,7 @@ internal static class LeaseApi
             var request = await ReadAsync(context);
             if (request.Token == 0)
                 throw new ArgumentException("The body must contain the token of the lease: {\"token\":17}.");
-            var (tenant, lease) = (tenants.Open(name), new LockToken(LockApi.NameOf(context), request.Token));
+            var (tenant, lease) = (tenants.Open(context, name), new LockToken(LockApi.NameOf(context), request.Token));
             RequestNotes.SetWriteRole(context, WriteRole.Attempt);
             if (!await tenant.KeepLeaseAsync(lease, LockRequest.ToTimeToLive(request.TtlMs), context.RequestAborted))
                 throw HasEnded();
@@ -58,7 +58,7 @@ internal static class LeaseApi
         {
             if (!ulong.TryParse(context.Request.Query["token"], out var token))
                 throw new ArgumentException("The parameter 'token' must be the token of the lease.");
-            return await tenants.Open(name).RevokeLeaseAsync(new LockToken(LockApi.NameOf(context), token), context.RequestAborted)
+            return await tenants.Open(context, name).RevokeLeaseAsync(new LockToken(LockApi.NameOf(context), token), context.RequestAborted)
                 ? ApiResponse.NoContent : throw HasEnded();
         })).WithMetadata(new RouteDescription("revokeLease", "Revokes a lease with its keys.")
         {

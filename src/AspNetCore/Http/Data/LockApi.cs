@@ -21,7 +21,8 @@ internal static class LockApi
         routes.MapGet("/v1/tenants/{name}/locks", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
             var (locks, limit) = (new List<LockDescription>(), LimitOf(context));
-            await foreach (var found in tenants.Open(name).ListLocksAsync(context.Request.Query["prefix"].ToString(), context.RequestAborted))
+            var prefix = context.Request.Query["prefix"].ToString();
+            await foreach (var found in tenants.Open(context, name).ListLocksAsync(prefix, context.RequestAborted))
             {
                 locks.Add(found);
                 if (locks.Count == limit)
@@ -40,7 +41,7 @@ internal static class LockApi
         routes.MapGet("/v1/tenants/{name}/locks/{lock}", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
             var @lock = NameOf(context);
-            await foreach (var found in tenants.Open(name).ListLocksAsync(@lock, context.RequestAborted))
+            await foreach (var found in tenants.Open(context, name).ListLocksAsync(@lock, context.RequestAborted))
                 return found.Name == @lock ? ApiResponse.Ok(found) : throw IsFree(@lock);
             throw IsFree(@lock);
         })).WithMetadata(new RouteDescription("getLock", "Returns a lock that is not free.", typeof(LockDescription)));
@@ -58,7 +59,7 @@ internal static class LockApi
             // No write decides: another owner's release can grant the lock, and LockAcquisition releases a failed claim in the background.
             RequestNotes.SetWriteRole(context, WriteRole.None);
             var state = await ApiResponse.WaitAsync(context,
-                cancellation => tenants.Open(name).AcquireLockAsync(@lock, request.Owner, options, cancellation));
+                cancellation => tenants.Open(context, name).AcquireLockAsync(@lock, request.Owner, options, cancellation));
             return state.IsHeld ? ApiResponse.Ok(state)
                 : throw new ProblemException(new(ProblemCode.LockHeld, "Another owner holds the lock.") { Lock = state });
         })).WithMetadata(new RouteDescription("acquireLock", "Acquires a lock.")
@@ -76,7 +77,8 @@ internal static class LockApi
             var @lock = NameOf(context);
             var request = await ReadAsync(context);
             RequestNotes.SetWriteRole(context, WriteRole.Attempt);
-            var state = await tenants.Open(name).RenewLockAsync(@lock, request.Owner, request.TimeToLive, cancellationToken: context.RequestAborted);
+            var state = await tenants.Open(context, name)
+                .RenewLockAsync(@lock, request.Owner, request.TimeToLive, cancellationToken: context.RequestAborted);
             return state.IsHeld ? ApiResponse.Ok(state)
                 : throw new ProblemException(new(ProblemCode.LockLost, $"'{request.Owner}' no longer holds the lock.") { Lock = state });
         })).WithMetadata(new RouteDescription("renewLock", "Renews a lock.")
@@ -92,7 +94,7 @@ internal static class LockApi
         routes.MapDelete("/v1/tenants/{name}/locks/{lock}", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
             var owner = context.Request.Query["owner"].ToString();
-            var isReleased = await tenants.Open(name).ReleaseLockAsync(NameOf(context), owner, cancellationToken: context.RequestAborted);
+            var isReleased = await tenants.Open(context, name).ReleaseLockAsync(NameOf(context), owner, cancellationToken: context.RequestAborted);
             return isReleased ? ApiResponse.NoContent
                 : throw new ProblemException(ProblemCode.NotHolder, $"'{owner}' does not hold the lock.");
         })).WithMetadata(new RouteDescription("releaseLock", "Releases a lock.")

@@ -28,7 +28,8 @@ internal static class QueueApi
         routes.MapGet("/v1/tenants/{name}/queues", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
             var query = new ByteQuery(context);
-            var (queues, next) = await tenants.Open(name).Client.ListQueuesAsync(AfterOf(query), LimitOf(query), default, context.RequestAborted);
+            var (queues, next) = await tenants.Open(context, name).Client
+                .ListQueuesAsync(AfterOf(query), LimitOf(query), default, context.RequestAborted);
             return ApiResponse.Ok(new QueueList(queues.ConvertAll(ListedQueue.Of), TextOf(next)));
         })).WithMetadata(new RouteDescription("listQueues", "Returns queues with the numbers of their messages.", typeof(QueueList))
         {
@@ -37,7 +38,7 @@ internal static class QueueApi
         routes.MapGet("/v1/tenants/{name}/queues/{queue}", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
             var query = new ByteQuery(context);
-            var (messages, next) = await Open(context, tenants.Open(name), query)
+            var (messages, next) = await Open(context, tenants.Open(context, name), query)
                 .PeekPageAsync(AfterOf(query), LimitOf(query), ShownBytes, context.RequestAborted);
             context.Response.Headers.CacheControl = "no-store";
             return ApiResponse.Ok(new MessageList(messages.ConvertAll(ListedMessage.Of), TextOf(next)));
@@ -50,7 +51,7 @@ internal static class QueueApi
         async () =>
         {
             using var memory = KeyApi.Memory.Begin(name);
-            await WriteValueAsync(context, tenants.Open(name), memory);
+            await WriteValueAsync(context, tenants.Open(context, name), memory);
             return (StatusCodes.Status200OK, []);
         },
         begins: true)).WithMetadata(new RouteDescription("getMessageValue", "Returns the whole value of a message.")
@@ -61,7 +62,7 @@ internal static class QueueApi
         routes.MapPost("/v1/tenants/{name}/queues/{queue}/retry", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
             var query = new ByteQuery(context);
-            var queue = Open(context, tenants.Open(name), query);
+            var queue = Open(context, tenants.Open(context, name), query);
             RequestNotes.SetWriteRole(context, WriteRole.Attempt);
             return ApiResponse.Ok(new RetryResponse(query.BytesOf(Id.Name) is null ? await RetryAllAsync(context, queue)
                 : await queue.RetryDeadLetterAsync(IdOf(query), context.RequestAborted) ? 1 : throw IsMissing(isDead: true)));
@@ -73,7 +74,7 @@ internal static class QueueApi
         {
             var query = new ByteQuery(context);
             RequestNotes.SetWriteRole(context, WriteRole.Attempt);
-            return await Open(context, tenants.Open(name), query).DeadLetters.RemoveAsync(IdOf(query), context.RequestAborted)
+            return await Open(context, tenants.Open(context, name), query).DeadLetters.RemoveAsync(IdOf(query), context.RequestAborted)
                 ? ApiResponse.NoContent : throw IsMissing(isDead: true);
         })).WithMetadata(new RouteDescription(AuditTrail.DiscardDeadLetter, "Deletes a dead letter.") { Parameters = [Id] });
     }

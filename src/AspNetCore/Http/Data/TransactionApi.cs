@@ -62,7 +62,7 @@ internal static class TransactionApi
     {
         var body = await ApiResponse.ReadAsync(context, MaxBody, length => HoldAsync(CostOfByte * length))
             ?? throw new ArgumentException("The body must contain operations: {\"success\":[{\"put\":\"key\",\"value\":\"text\"}]}.");
-        var tenant = tenants.Open(name);
+        var tenant = tenants.Open(context, name);
         var held = body.Length > ApiResponse.MaxBody ? (CostOfByte * (long)body.Length) + (CostOfObject * body.AsSpan().Count((byte)'{')) : 0;
         await HoldAsync(held);
         var request = ApiResponse.ParseJson<TransactionRequest>(context, body);

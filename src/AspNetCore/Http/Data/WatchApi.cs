@@ -46,7 +46,7 @@ internal static class WatchApi
                 {
                     try
                     {
-                        begun = await ApiResponse.WaitAsync(context, _ => BeginAsync(context, tenants.Open(name), memory, ending.Token));
+                        begun = await ApiResponse.WaitAsync(context, _ => BeginAsync(context, tenants.Open(context, name), memory, ending.Token));
                     }
                     catch (RaftKvException e) when (ApiResponse.IsTransient(e) && EventStream.IsRequested(context))
                     {
@@ -58,7 +58,7 @@ internal static class WatchApi
                 begins: true);
             await using var limit = context.Features.Get<StreamLimit>()?.Start(ending);
             if (begun is var (feed, isLost))
-                await SendAsync(context, tenants.Open(name), memory, feed, isLost, ending.Token);
+                await SendAsync(context, tenants.Open(context, name), memory, feed, isLost, ending.Token);
         }).WithMetadata(new RouteDescription("watch", "Streams changes of keys as server-sent events.")
         {
             Answers = [new(StatusCodes.Status200OK, MediaType: EventStream.ContentType)],

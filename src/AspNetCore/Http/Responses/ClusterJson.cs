@@ -60,6 +60,7 @@ namespace RaftKv.AspNetCore.Http;
 [JsonSerializable(typeof(SurveyResult))]
 [JsonSerializable(typeof(RestoreReport))]
 [JsonSerializable(typeof(RestoreStatus))]
+[JsonSerializable(typeof(TenantOrigins))]
 [JsonSerializable(typeof(string))]
 internal sealed partial class ClusterJson : JsonSerializerContext
 {

@@ -90,13 +90,14 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     private void SplitByPartition()
     {
         Release();
+        caller.TenantId = caller.Router?.Layout?.Tenant ?? 0;
         if (!TransactionPart.TrySplit(caller, executor.FeatureLevel, out _parts))
         {
             RefuseKeysApart();
             return;
         }
 
-        if (_parts.Exists(p => p.Route == PartitionRoute.Unknown))
+        if (_parts.Exists(p => p.Route == PartitionRoute.Unknown) || caller.TenantId != (caller.Router?.Layout?.Tenant ?? 0))
         {
             RefreshRoutes();
             return;

@@ -76,6 +76,8 @@ internal sealed class PartitionQueues(RouterWork work, string tenant, Action onD
         var queue = Join([.. replaced, .. next.Slots.Except(_table.Slots)], Now + Patience);
         queue.Slots.RemoveAll(replaced.ToHashSet().Contains);
         replaced.ForEach(static slot => slot.Queue = null);
+        if (_table.Lifetime is { } ended && ended != next.Lifetime)
+            work.Add(ended.Cancel);
         _table = next;
         queue.Take(static _ => true).ForEach(Place);
     }
@@ -141,12 +143,8 @@ internal sealed class PartitionQueues(RouterWork work, string tenant, Action onD
     private void Place(WaitingOperation waiting)
     {
         var operation = waiting.Operation;
-        if (_table.IsForEarlierTenant(operation))
-        {
-            work.Refuse(operation, $"tenant {tenant} was dropped", hasNoTenant: true);
+        if (TryRefuseAsDropped(operation))
             return;
-        }
-
         var slots = _table.Find(operation) is { } found ? [found] : waiting.FindSlots(_table);
         waiting.Slot = slots is [var only] ? only : null;
         if (waiting.Slot is { Flight: { } flight } && LacksTenure(flight))
@@ -162,9 +160,21 @@ internal sealed class PartitionQueues(RouterWork work, string tenant, Action onD
             work.Refuse(operation, $"a partition of tenant {tenant} was split while the request was on its way to it; try again", metSplit: true);
     }
 
+    private bool TryRefuseAsDropped(Operation operation)
+    {
+        if (!_table.IsForEarlierTenant(operation))
+            return false;
+        work.Refuse(operation, $"tenant {tenant} was dropped", hasNoTenant: true);
+        return true;
+    }
+
     private void Send(WaitingOperation waiting, Flight flight)
     {
         var operation = waiting.Operation;
+        // A late answer of the earlier tenant can have pinned the caller during the wait.
+        if (TryRefuseAsDropped(operation))
+            return;
+        operation.TenantId = _table.TenantId;
         var entered = IsOrdered(operation) && flight.TryEnter() ? flight : null;
         if (waiting.Slot is not { } slot)
         {

@@ -16,6 +16,8 @@ internal sealed class RouteTable
         var known = previous._slots.ToDictionary(slot => slot.Route);
         _slots = [.. record.Partitions.Select(p => known.GetValueOrDefault(p.Route) ?? new PartitionSlot(p.Route))];
         Map = new TenantMap(record);
+        TenantId = record.Id;
+        Lifetime = (previous.TenantId == record.Id ? previous.Lifetime : null) ?? new();
         // Callers notice a split by comparing references.
         Layout = previous.Layout is { } layout && layout.Tenant == record.Id && layout.Partitions.SequenceEqual(Map.Layout.Partitions)
             ? layout : Map.Layout;
@@ -23,6 +25,12 @@ internal sealed class RouteTable
 
     /// <summary>Null if the tenant is unknown.</summary>
     public TenantMap? Map { get; }
+
+    /// <summary>The <see cref="TenantRecord.Id"/>; 0 if the tenant is unknown.</summary>
+    public uint TenantId { get; }
+
+    /// <summary>Shared by all tables of one tenant, and cancelled after its drop. Null if the tenant is unknown.</summary>
+    public CancellationTokenSource? Lifetime { get; }
 
     /// <inheritdoc cref="IKeyRouter.Layout"/>
     public KeyLayout? Layout { get; }
@@ -33,8 +41,8 @@ internal sealed class RouteTable
 
     public PartitionRoute RouteOfPartition(int index) => index < _slots.Length ? _slots[index].Route : PartitionRoute.Unknown;
 
-    /// <summary>True if the operation's caller was admitted to an earlier tenant of this name.</summary>
-    public bool IsForEarlierTenant(Operation operation) => operation.Router is AdmittedRouter caller && Map is { } map && map.Record.Id != caller.Id;
+    /// <summary>True if the operation's caller works for an earlier tenant of this name.</summary>
+    public bool IsForEarlierTenant(Operation operation) => operation.Router is PinnedRouter caller && Map is not null && !caller.Allows(TenantId);
 
     /// <summary>Returns the slot that has all keys of an operation; null if the operation's address does not tell, as after a split.</summary>
     public PartitionSlot? Find(Operation operation)

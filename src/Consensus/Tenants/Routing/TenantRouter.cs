@@ -124,6 +124,7 @@ internal sealed class TenantRouter : IKeyRouter
     {
         if (table.Map is null || table.IsForEarlierTenant(operation) || table.Find(operation) is not { } slot)
             return false;
+        operation.TenantId = table.TenantId;
         // A stale read must not wait for a leader, so it waits for no other operation.
         if (operation.Kind == OperationKind.StaleRead)
         {

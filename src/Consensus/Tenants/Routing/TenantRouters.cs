@@ -87,7 +87,7 @@ public sealed class TenantRouters
         if (router.IsDefault)
             return router;
         router.Offer(record, revision);
-        return new AdmittedRouter(router, record.Id);
+        return new PinnedRouter(router, record.Id);
     }
 
     /// <summary>Call it when this node's replica of the catalogue has applied an entry.</summary>

@@ -66,6 +66,11 @@ internal sealed class ChosenBackup(BackupChain chain, Func<string, string> addAd
         }
     }
 
+    /// <summary>Returns the namesakes that a restore would meet in a cluster.</summary>
+    /// <exception cref="RestoreException">The options do not fit the backup.</exception>
+    public Namesakes FindNamesakes(TenantOrigins present, RestoreOptions options) =>
+        present.FindNamesakes(RestorePlan.Create(chain.Tenants, options).Select(static p => p.Target), chain.Header.Cluster, options);
+
     public void Dispose() => chain.Dispose();
 
     private async Task WriteAsync(PipeWriter pipe, IReadOnlyList<string> tenants, CancellationToken cancellationToken)

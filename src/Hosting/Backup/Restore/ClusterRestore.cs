@@ -83,8 +83,8 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
     {
         var plan = RestorePlan.Create(backup.Tenants, options);
         var reporter = new RestoreReporter(options.Progress, backup.Header.ExpectedBytes);
-        var restore = await RepeatAsync(
-            () => BeginAsync([.. plan.Select(p => p.Target)], backup.Header, options, reporter, cancellationToken), reporter, cancellationToken)
+        var planned = plan.Select(p => TenantOrigins.WithOrigin(p.Target, backup.Header.Cluster, options)).ToList();
+        var restore = await RepeatAsync(() => BeginAsync(planned, backup.Header, options, reporter, cancellationToken), reporter, cancellationToken)
             .ConfigureAwait(false);
         var renewal = new RestoreRenewal(_parts.Records, restore, _clock, cancellationToken);
         await using var renewing = renewal.ConfigureAwait(false);
@@ -152,6 +152,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
             ],
             Notices =
             [
+                .. restore.Namesakes.Notices,
                 .. loads.SelectMany(load => RestorePlan.FindMisfits(load.Source, load.Target, restore.GroupCount)),
                 .. RestorePlan.DescribeLeftOut(leftOut),
             ],
@@ -162,21 +163,32 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         IReadOnlyList<RestoredTenant> planned, BackupHeader backup, RestoreOptions options, RestoreReporter reporter,
         CancellationToken cancellationToken)
     {
-        var targets = planned;
+        var (targets, namesakes) = (planned, Namesakes.None);
         if (planned.Any(tenant => tenant.Record.MaxElements != 0))
             await RequireLevelAsync(PartitionQuota.ElementsLevel, "A quota of elements needs", reporter, cancellationToken).ConfigureAwait(false);
         if (options.Replace)
         {
             await RequireLevelAsync(FeatureLevel.Of(CommandKind.Replace), "A restore that replaces tenants needs", reporter, cancellationToken)
                 .ConfigureAwait(false);
-            targets = await _parts.Replacements.MatchPresentAsync(targets, cancellationToken).ConfigureAwait(false);
-            if (backup.Cluster == $"{await tenants.Catalogue.FindBackupClusterAsync(cancellationToken).ConfigureAwait(false):x16}")
-                targets = [.. targets.Select(RestorePlan.WithoutOwnTokens)];
+            TenantOrigins origins;
+            do
+            {
+                origins = await TenantOrigins.ReadAsync(tenants.Catalogue, cancellationToken).ConfigureAwait(false);
+                namesakes = origins.FindNamesakes(planned, backup.Cluster, options);
+                targets = await _parts.Replacements.MatchPresentAsync(namesakes.Filter(planned), cancellationToken).ConfigureAwait(false);
+            }
+            while (!origins.KnowsAll(targets));
+            targets = [.. targets.Select(tenant => origins.WithoutOwnTokens(tenant, backup.Cluster))];
         }
 
         try
         {
-            return await _parts.Records.BeginRestoreAsync(targets, cancellationToken).ConfigureAwait(false) with { IsInitial = options.IsInitial };
+            return await _parts.Records.BeginRestoreAsync(targets, cancellationToken).ConfigureAwait(false) with
+            {
+                IsInitial = options.IsInitial,
+                Ancestor = options.Tenants.Count == 0 && !backup.IsPartial ? backup.Cluster : null,
+                Namesakes = namesakes,
+            };
         }
         catch (TenantExistsException) when (options.Replace)
         {

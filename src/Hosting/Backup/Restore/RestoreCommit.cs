@@ -61,11 +61,19 @@ internal sealed class RestoreCommit(Catalogue catalogue, TenantPartitions partit
             }
 
             update.Put(note.Key, note.Write()).RetryIfOutcomeIsUnknown();
-            // A replaced tenant keeps its record, and gains the tokens.
-            foreach (var tenant in restore.Tenants.Where(t => t is { Replaced: not null, Database: 0, Record.TokenHashes.Count: > 0 }))
+            if (restore.Ancestor is { } ancestor)
+                update.Put((byte[])[.. CatalogueKeys.AncestorPrefix, .. Encoding.UTF8.GetBytes(ancestor)], "");
+            // Only a copy under another name has no origin.
+            foreach (var copy in created.Where(t => t is { IsDefault: false, Database: 0, Record.Origin: null }))
+                await catalogue.ClearKeyRingAsync(update, copy.Name, cancellationToken).ConfigureAwait(false);
+            // A replaced tenant keeps its record, and gains the tokens. A namesake also gains the origin of its new data.
+            foreach (var tenant in restore.Tenants.Where(t => t is { Replaced: not null, Database: 0 }))
             {
+                var origin = restore.IsInitial || restore.Namesakes.Names.Contains(tenant.Tenant) ? tenant.Record.Origin : null;
+                if (origin is null && tenant.Record.TokenHashes.Count == 0)
+                    continue;
                 var (present, revision) = await catalogue.GetTenantAsync(tenant.Name, cancellationToken).ConfigureAwait(false);
-                present = present with { TokenHashes = [.. present.TokenHashes.Union(tenant.Record.TokenHashes)] };
+                present = present with { TokenHashes = [.. present.TokenHashes.Union(tenant.Record.TokenHashes)], Origin = origin ?? present.Origin };
                 var key = TenantRecord.KeyOf(tenant.Name);
                 update.Require(key, revision).Put(key, present.Write());
             }

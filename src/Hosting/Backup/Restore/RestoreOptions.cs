@@ -26,10 +26,14 @@ public sealed class RestoreOptions
     /// True to replace tenants that exist, the default one too. Their present data serves until the restore commits, and is then gone. It
     /// stays if the restore fails. Defaults to false: the restore is refused if a tenant exists, or the default tenant has keys.
     /// </summary>
+    /// <remarks>A rollback leaves a new tenant alone that has the name of one in the backup, unless <see cref="Tenants"/> names it.</remarks>
     public bool Replace { get; init; }
 
     /// <summary>True if the commit of the restore also creates <c>InitialRestore</c>, which must be absent.</summary>
     internal bool IsInitial { get; init; }
+
+    /// <summary>True if the tenant gets another name than it has in the backup.</summary>
+    internal bool Renames => As is not null && !Tenants.Contains(As);
 
     /// <summary>True if other tenants are likely to be in service, and the caller has chosen no rate.</summary>
     internal bool SharesTime => Tenants.Count > 0 && MaxBytesPerSecond == 0;

@@ -119,13 +119,6 @@ internal static class RestorePlan
         $"Tokens whose names or texts are in use were left out: {Listed(tokens)}.",
     ];
 
-    /// <summary>
-    /// Returns a tenant without the tokens of the backup if it is rolled back to its own past. It keeps its present tokens, so its clients stay
-    /// connected, and a revoked token stays revoked.
-    /// </summary>
-    public static RestoredTenant WithoutOwnTokens(RestoredTenant tenant) =>
-        tenant.Replaced?.Id == tenant.Record.Id ? tenant with { Tokens = [], Record = tenant.Record with { TokenHashes = [] } } : tenant;
-
     private static (long, long, long, long, int, int, int) LimitsOf(TenantRecord record) =>
         (record.MaxBytes, record.MaxKeys, record.MaxElements, record.MaxValueBytes, record.MaxOperationsPerSecond, record.MaxConnections,
             record.Weight);

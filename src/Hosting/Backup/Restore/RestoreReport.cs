@@ -9,7 +9,7 @@ public sealed class RestoreReport
     /// <summary>The restored tenants.</summary>
     public IReadOnlyList<RestoredTenantReport> Tenants { get; init; } = [];
 
-    /// <summary>Settings that do not fit the cluster, one sentence each.</summary>
+    /// <summary>Tenants that only share their name with one in the backup, and settings that do not fit the cluster. One item each.</summary>
     public IReadOnlyList<string> Notices { get; init; } = [];
 }
 

@@ -35,4 +35,9 @@ internal sealed record BegunRestore(RestoreRecord Note, ulong Order, IReadOnlyLi
 {
     /// <inheritdoc cref="RestoreOptions.IsInitial"/>
     public bool IsInitial { get; init; }
+
+    /// <summary>The cluster of the backup; null if only chosen tenants are restored.</summary>
+    public string? Ancestor { get; init; }
+
+    public Namesakes Namesakes { get; init; } = Namesakes.None;
 }

@@ -23,12 +23,15 @@ internal sealed class RemoteTenantOperations(RemoteExecutor executor, Catalogue 
     public async Task AlterAsync(string name, Func<TenantSettings, TenantSettings> change, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(change);
+        var tenant = new PinnedRecord(catalogue, TenantRules.CheckName(name));
         DirectoryCall call;
         do
         {
-            var (record, _) = await catalogue.GetTenantAsync(TenantRules.CheckName(name), cancellationToken).ConfigureAwait(false);
+            var (record, _) = await tenant.GetAsync(cancellationToken).ConfigureAwait(false);
             var present = TenantRules.SettingsOf(record);
             call = new(DirectoryCall.Change, name) { Expected = present, Settings = change(present) };
+            // The call carries only the name, and the delegate can have taken any time.
+            await tenant.GetAsync(cancellationToken).ConfigureAwait(false);
         }
         while (!(await CallAsync(call, cancellationToken).ConfigureAwait(false)).IsDone);
     }

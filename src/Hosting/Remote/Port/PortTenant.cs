@@ -100,7 +100,7 @@ internal sealed class PortTenant(PortRequests requests, string name) : IThreadPo
             else if (!TryAdmit(operation, review))
                 Decline(operation, PortOwner.TooFast, isDeferred: true);
             else if (operation.Type == RequestType.Transaction)
-                operation.RunTransaction(new AdmittedRouter(_router, map.Record.Id));
+                operation.RunTransaction(new PinnedRouter(_router, map.Record.Id));
             else
                 operation.Run();
         }

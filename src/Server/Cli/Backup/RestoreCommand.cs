@@ -79,10 +79,15 @@ internal static class RestoreCommand
                 parsed.GetValue(rate) ?? 0,
                 parsed.GetValue(replace));
             var until = parsed.GetValue(time) is { } text ? PointInTime.Parse(text, DateTimeOffset.Now) : (DateTimeOffset?)null;
-            if (target.Replaces)
+            if (target.Replaces && Confirmation.IsNeeded(parsed, yes))
             {
+                var namesakes = await FindNamesakesAsync(
+                    target, parsed.GetValue(source)!, (parsed.GetValue(cluster), until), BackupVerifyCommand.ReadKey(parsed.GetValue(key)));
+                foreach (var notice in namesakes.Notices)
+                    await Console.Error.WriteLineAsync(notice);
+                var all = namesakes is { AreLeftOut: true, Names.Count: > 0 } ? "every other tenant" : "every tenant";
                 string[] replaced = other is null ? chosen : [other];
-                var names = replaced is [] ? "every tenant that the backup has" : string.Join(", ", replaced.Select(t => $"the tenant {t}"));
+                var names = replaced is [] ? $"{all} that the backup has" : string.Join(", ", replaced.Select(t => $"the tenant {t}"));
                 Confirmation.Require(parsed, yes, $"This deletes the present data of {names}.", replaced is [var single] ? single : null);
             }
 
@@ -101,6 +106,31 @@ internal static class RestoreCommand
             }
         });
         return command;
+    }
+
+    private static async Task<ChosenBackup> OpenAsync(
+        Target target, string source, (string? Cluster, DateTimeOffset? Until) wanted, MasterKey? master, CancellationToken cancellation)
+    {
+        var directory = await BackupDirectory.OpenAsync(new PhysicalFileSystem(), LocalPath.Resolve("DIR", source), cancellation);
+        var options = new RestoreOptions { Tenants = target.Tenants, At = wanted.Until, FromCluster = wanted.Cluster };
+        return await new BackupChoice(directory, options, "--at", "--from-cluster").OpenAsync(master, cancellation);
+    }
+
+    private static async Task<Namesakes> FindNamesakesAsync(
+        Target target, string source, (string? Cluster, DateTimeOffset? Until) wanted, MasterKey? master)
+    {
+        try
+        {
+            using var backup = await OpenAsync(target, source, wanted, master, default);
+            var answer = await NodeClient.SendAsync(target.Endpoint, HttpMethod.Get, "/v1/tenant-origins", null, default);
+            return backup.FindNamesakes(NodeClient.Read<TenantOrigins>(target.Endpoint, answer), new() { Tenants = target.Tenants, As = target.As });
+        }
+        catch (Exception e) when (e is CommandLineException or BackupChoiceException or RestoreException || ChosenBackup.IsUnreadable(e))
+        {
+            // A node of 0.4 lacks the route. The restore itself reports any other failure.
+            await Console.Error.WriteLineAsync("It could not be checked whether a name in the backup belongs to another tenant now.");
+            return Namesakes.None;
+        }
     }
 
     private static async Task<string> SendAsync(
@@ -129,9 +159,7 @@ internal static class RestoreCommand
                 return await SendAsync(target, (stream, token) => input.CopyToAsync(stream, target.Tenants, null, token), cancellation);
             }
 
-            var directory = await BackupDirectory.OpenAsync(new PhysicalFileSystem(), LocalPath.Resolve("DIR", source), cancellation);
-            var options = new RestoreOptions { Tenants = target.Tenants, At = wanted.Until, FromCluster = wanted.Cluster };
-            using var backup = await new BackupChoice(directory, options, "--at", "--from-cluster").OpenAsync(master, cancellation);
+            using var backup = await OpenAsync(target, source, wanted, master, cancellation);
             return await SendAsync(target, (stream, token) => backup.CopyToAsync(stream, target.Tenants, token), cancellation);
         }
         catch (BackupChoiceException e)

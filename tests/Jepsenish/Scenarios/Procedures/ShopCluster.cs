@@ -99,7 +99,7 @@ internal sealed class ShopCluster : IDisposable
         ShopInstance[] added = [.. Enumerable.Range(_workers.Length + 1, count).Select(number => new ShopInstance($"w{number}", _directory))];
         _created.AddRange(added);
         foreach (var worker in added)
-            worker.StartAsWorker(_all, [.. CommonSettings, $"--RaftKvClient:TokenFile={TokenFile}", .. Settings], _clock);
+            StartWorker(worker);
         _workers = [.. _workers, .. added];
         foreach (var worker in added)
             await UntilAsync($"{worker.Name} is ready", worker.IsReadyAsync);
@@ -113,10 +113,13 @@ internal sealed class ShopCluster : IDisposable
         Directory.Delete(instance.DataDirectory, recursive: true);
     }
 
-    /// <summary>Starts a stopped instance, and waits until it is ready.</summary>
+    /// <summary>Starts a stopped instance or worker, and waits until it is ready.</summary>
     public Task StartAsync(ShopInstance instance)
     {
-        Start(instance, _all);
+        if (_workers.Contains(instance))
+            StartWorker(instance);
+        else
+            Start(instance, _all);
         return UntilAsync($"{instance.Name} is ready", instance.IsReadyAsync);
     }
 
@@ -197,6 +200,9 @@ internal sealed class ShopCluster : IDisposable
                 "--RaftKv:Groups=4", "--RaftKv:LogSegmentBytes=4MiB", .. archive, .. Settings],
             _clock);
     }
+
+    private void StartWorker(ShopInstance worker) =>
+        worker.StartAsWorker(_all, [.. CommonSettings, $"--RaftKvClient:TokenFile={TokenFile}", .. Settings], _clock);
 
     private void AssertNoneHasEnded()
     {

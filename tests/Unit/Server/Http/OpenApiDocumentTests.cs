@@ -135,6 +135,7 @@ public sealed class OpenApiDocumentTests : IAsyncLifetime
             ("GET", "/v1/availability", "/v1/availability", null),
             ("GET", "/v1/transactions", "/v1/transactions", null),
             ("POST", "/v1/restores", "/v1/restores?id=a", "no backup"),
+            ("GET", "/v1/tenant-origins", "/v1/tenant-origins", null),
             ("GET", "/v1/restores/{id}", "/v1/restores/a", null),
             ("GET", "/v1/transactions/{id}", "/v1/transactions/1-1-1", null),
             ("GET", "/v1/tenants/{name}/transactions/{receipt}", "/v1/tenants/orders/transactions/1-1-1", null),
