@@ -43,7 +43,6 @@ internal static class HttpApi
         if (tokens is not null)
             app.Use(tokens.RunAsync);
         app.Use(new ActionLog(log).RunAsync);
-        app.Use(PathGuard.RefuseStrayDeleteAsync);
         app.Use(IgnoredInput.RunAsync);
         if (node.Tenants is { } tenants)
             app.Use((context, next) => OutcomeApi.AddReceiptAsync(context, next, tenants.Parts.Receipts));

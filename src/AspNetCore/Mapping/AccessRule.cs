@@ -84,7 +84,17 @@ internal sealed class AccessRule
     private static async Task<PolicyAuthorizationResult> EvaluateAsync(HttpContext context, AuthorizationPolicy policy)
     {
         var evaluator = context.RequestServices.GetRequiredService<IPolicyEvaluator>();
-        return await evaluator.AuthorizeAsync(policy, await evaluator.AuthenticateAsync(policy, context), context, resource: context);
+        var (user, sent) = (await evaluator.AuthenticateAsync(policy, context), context.Request.Path);
+        // A policy that refuses some paths must refuse both forms of their routes.
+        context.Request.Path = InnerPath.GetPathWithName(context);
+        try
+        {
+            return await evaluator.AuthorizeAsync(policy, user, context, resource: context);
+        }
+        finally
+        {
+            context.Request.Path = sent;
+        }
     }
 
     private static Task AdmitUserAsync(HttpContext context, RequestDelegate next)

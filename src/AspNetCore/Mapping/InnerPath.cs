@@ -15,6 +15,14 @@ internal static class InnerPath
     /// <summary>True if a request is for the prefix itself, where the console is.</summary>
     public static bool IsPage(HttpContext context) => context.GetRouteValue(Parameter) is null;
 
+    /// <summary>Returns the application's path of a request, with a name from the query in it (<see cref="NameInQuery"/>).</summary>
+    public static PathString GetPathWithName(HttpContext context)
+    {
+        var (path, inner) = (context.Request.Path.Value ?? "", $"/{context.GetRouteValue(Parameter)}");
+        var named = NameInQuery.FindDecodedPath(inner, context.Request.QueryString.Value ?? "");
+        return new(named is not null && path.EndsWith(inner, StringComparison.Ordinal) ? path[..^inner.Length] + named : path);
+    }
+
     public static async Task RunAsync(HttpContext context, RequestDelegate next)
     {
         var (request, line) = (context.Request, context.Features.GetRequiredFeature<IHttpRequestFeature>());

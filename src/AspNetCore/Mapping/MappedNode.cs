@@ -43,7 +43,8 @@ internal sealed class MappedNode
     {
         var endpoint = context.GetEndpoint()!;
         var rule = new AccessRule(endpoint);
-        if (!IsLinkToConsole(context) && PageOrigin.FindRefusal(context.Request, requiresToken: !rule.IsOpen && !rule.HasPolicy) is { } reason)
+        if (!IsLinkToConsole(context)
+            && PageOrigin.FindRefusal(context.Request, requiresToken: !rule.IsOpen && !rule.HasPolicy, hasLogin: true) is { } reason)
             return new Problem(ProblemCode.PageRefused, reason).WriteAsync(context);
         if (rule.IsOpen && endpoint.Metadata.GetMetadata<IHostMetadata>() is null && _names.HasUnknownName(context))
         {

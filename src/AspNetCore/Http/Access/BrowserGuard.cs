@@ -41,7 +41,7 @@ internal sealed class BrowserGuard(WebSettings settings, bool requiresToken)
         var answer = context.Response.Headers;
         answer.AccessControlAllowOrigin = origin;
         answer.AccessControlAllowCredentials = "true";
-        answer.AccessControlExposeHeaders = $"ETag, {KeyApi.ExpiryHeader}, {IgnoredInput.Header}, {OutcomeApi.ReceiptHeader}";
+        answer.AccessControlExposeHeaders = $"ETag, {KeyApi.ExpiryHeader}, {IgnoredInput.Header}, {OutcomeApi.ReceiptHeader}, {NameInQuery.Header}";
         answer.Vary = "Origin";
         if (!HttpMethods.IsOptions(context.Request.Method))
             return next(context);
@@ -61,7 +61,8 @@ internal sealed class BrowserGuard(WebSettings settings, bool requiresToken)
     /// too, but neither a token nor a name of this node.
     /// </summary>
     private string? FindRefusal(HttpRequest request) =>
-        PageOrigin.FindRefusal(request, requiresToken) ?? (requiresToken || IsOwn(request.Host.Host) ? null : DescribeUnknownName(request));
+        PageOrigin.FindRefusal(request, requiresToken, hasLogin: false)
+        ?? (requiresToken || IsOwn(request.Host.Host) ? null : DescribeUnknownName(request));
 
     private static string DescribeUnknownName(HttpRequest request) =>
         $"the host name '{request.Host.Host}' is unknown to this node; use an IP address or localhost, or add the name to --http-names (httpNames)";

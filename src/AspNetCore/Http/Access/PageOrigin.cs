@@ -9,9 +9,14 @@ internal static class PageOrigin
 
     /// <summary>Returns the reason to refuse a request; null for the node's own pages, and for clients that are no browsers.</summary>
     /// <param name="requiresToken">True if only a token gives rights, and neither a login nor reaching the port does.</param>
-    public static string? FindRefusal(HttpRequest request, bool requiresToken)
+    /// <param name="hasLogin">True if a browser may add an application's login. A page without TLS must not use one that was made with TLS.</param>
+    public static string? FindRefusal(HttpRequest request, bool requiresToken, bool hasLogin)
     {
         var origin = request.Headers.Origin.ToString();
+        // A proxy may speak another scheme with the node than with the browser, or set both headers to the node's address.
+        if (!hasLogin && Uri.TryCreate(origin, UriKind.Absolute, out var page) && page.Authority.Length > 0
+            && page.Authority.Equals(request.Host.Value, StringComparison.OrdinalIgnoreCase))
+            return null;
         // This header is right even behind a proxy that changes the host, but browsers send it only with HTTPS and to localhost.
         if (request.Headers["Sec-Fetch-Site"].ToString() is { Length: > 0 } site)
             return site is "same-origin" or "none" ? null : $"{Refused}: Sec-Fetch-Site is '{PrintableText.Of(site)}', {DescribeHeaders()}";

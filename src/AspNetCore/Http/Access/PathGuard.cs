@@ -29,19 +29,6 @@ internal static class PathGuard
         return next(context);
     }
 
-    /// <summary>Refuses to delete a tenant, token, node or group for a request that was evidently made for a key, lock or lease.</summary>
-    public static Task RefuseStrayDeleteAsync(HttpContext context, RequestDelegate next) =>
-        HttpMethods.IsDelete(context.Request.Method) && context.GetEndpoint() is RouteEndpoint route
-        && RouteRights.Of(route, context.Request.Method) == RouteAccess.Administrator && FindInputForData(context.Request) is { } input
-            ? RefuseAsync(context, $"The request has {input}, but its path is {context.Request.Path}. A proxy may have shortened it. {Remedy}")
-            : next(context);
-
-    private static string? FindInputForData(HttpRequest request) =>
-        ulong.TryParse(request.Headers.IfMatch.ToString().Trim('"'), out _) ? "the revision of a key"
-        : request.Query["owner"] is [{ Length: > 0 }] ? "the owner of a lock"
-        : ulong.TryParse(request.Query["token"], out _) ? "the fencing token of a lease"
-        : null;
-
     private static bool HasNameWithDots(string target) =>
         Uri.UnescapeDataString(target.Split('?')[0]).Split('/').SkipWhile(s => s != "v1").Any(s => s is "." or "..");
 

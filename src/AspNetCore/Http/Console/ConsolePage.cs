@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Text;
 using System.Text.Encodings.Web;
 
@@ -8,8 +9,8 @@ namespace RaftKv.AspNetCore.Http;
 /// cluster, for browsers without JavaScript. At a node that requires tokens the summary is missing, because the page needs none.
 /// </summary>
 /// <remarks>
-/// Nothing is inline, because a proxy may add the policy <c>default-src 'self'</c>. The paths have no extensions, because many proxies look
-/// for such files on their own disk.
+/// The files are not inline, because a proxy may add the policy <c>default-src 'self'</c>. The paths have no extensions, because many proxies
+/// look for such files on their own disk.
 /// </remarks>
 internal sealed class ConsolePage(NodeView node)
 {
@@ -17,8 +18,14 @@ internal sealed class ConsolePage(NodeView node)
     private const string Html = "text/html; charset=utf-8", Script = "text/javascript; charset=utf-8", Style = "text/css; charset=utf-8",
         Icon = "image/svg+xml";
 
+    /// <summary>Handler that requests a file again. A load balancer may have chosen a node before 0.5, which does not have it.</summary>
+    private const string LoadAgain = "const failed = event.target, copy = document.createElement(failed.localName); "
+        + "copy.failures = (failed.failures ?? 0) + 1; for (const { name, value } of failed.attributes) copy.setAttribute(name, value); "
+        + "if (copy.failures !== 50) setTimeout(() => failed.replaceWith(copy), 200 * Math.random())";
+
     /// <summary>Keeps text that a key, tenant or owner contains from running as a script.</summary>
-    private const string Policy = "default-src 'none'; connect-src 'self'; img-src 'self'; script-src 'self'; style-src 'self'; "
+    private static readonly string Policy = "default-src 'none'; connect-src 'self'; img-src 'self'; style-src 'self'; "
+        + $"script-src 'self' 'unsafe-hashes' 'sha256-{Convert.ToBase64String(SHA256.HashData(Encoding.UTF8.GetBytes(LoadAgain)))}'; "
         + "base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
     /// <summary>Parts of the script, in their order.</summary>
@@ -34,9 +41,9 @@ internal sealed class ConsolePage(NodeView node)
     public void Map(IEndpointRouteBuilder routes)
     {
         var files = routes.MapGroup("").WithMetadata(new RouteRights(RouteAccess.None));
-        var (page, script) = (Read("console.html").Split(Summary), "'use strict'\n" + string.Join('\n', Scripts.Select(Read)));
+        var (page, script) = (Read("console.html"), "'use strict'\n" + string.Join('\n', Scripts.Select(Read)));
         var (style, icon) = (Read("console.css"), Read("console.svg"));
-        files.MapGet("/", (HttpContext context) => WriteAsync(context, Html, page[0] + DescribeCluster(context) + page[1]))
+        files.MapGet("/", (HttpContext context) => WriteAsync(context, Html, FillPage(page, context)))
             .WithMetadata(DescribeRoute("getConsole", "Returns the console, a page for browsers.", Html));
         files.MapGet("/console/script", (HttpContext context) => WriteAsync(context, Script, script))
             .WithMetadata(DescribeRoute("getConsoleScript", "Returns the script of the console.", Script));
@@ -57,6 +64,14 @@ internal sealed class ConsolePage(NodeView node)
         headers.XContentTypeOptions = "nosniff";
         headers["Referrer-Policy"] = "no-referrer";
         return HttpBody.WriteAsync(context, StatusCodes.Status200OK, type, Encoding.UTF8.GetBytes(text));
+    }
+
+    /// <summary>Adds the summary, and during an upgrade <see cref="LoadAgain"/>, which the policy of a proxy may report as inline code.</summary>
+    private string FillPage(string page, HttpContext context)
+    {
+        var hasMixedVersions = node.Describe().Nodes.DistinctBy(member => member.Version).Count() > 1;
+        return page.Replace(" data-load-again", hasMixedVersions ? $" onerror=\"{LoadAgain}\"" : "", StringComparison.Ordinal)
+            .Replace(Summary, DescribeCluster(context), StringComparison.Ordinal);
     }
 
     private string DescribeCluster(HttpContext context)

@@ -7,13 +7,16 @@ namespace RaftKv.Server.Cli;
 
 /// <summary>Moves a key or another name that a proxy could change from the path into the query (<see cref="NameInQuery"/>).</summary>
 /// <remarks>
-/// Invariant: a node before 0.5, which knows only the path, gets such a name only after a probe has shown that its characters arrive
-/// unchanged. That is a property of the proxy, so a load balancer may send each request to another version (NameSenderTests).
+/// Invariant: a node before 0.5, which knows only the path, gets a name with URL syntax only after a probe has shown that its characters
+/// arrive unchanged. That is a property of the proxy, so a load balancer may send each request to another version (NameSenderTests).
 /// </remarks>
 internal sealed partial class NameSender(HttpMessageHandler next) : DelegatingHandler(next)
 {
     /// <summary>Further requests with which a load balancer can reach a node that reads the query.</summary>
     private const int MaxRetries = 5;
+
+    /// <summary>Characters that get a meaning when a proxy decodes them.</summary>
+    private const string UrlSyntax = @"/\%?#;+ ";
 
     /// <summary>Beginning of the names of locks that no client holds.</summary>
     private static readonly string FreeLock = Guid.NewGuid().ToString("N");
@@ -28,7 +31,8 @@ internal sealed partial class NameSender(HttpMessageHandler next) : DelegatingHa
         if (Named().Match(address) is not { Success: true } match || Probed.ContainsKey(address))
             return await base.SendAsync(request, cancellationToken);
         var parts = match.Groups;
-        var risky = FindRiskyCharacters(Uri.UnescapeDataString(parts["name"].Value), isKey: parts["kind"].Value is "keys" or "elements");
+        var name = Uri.UnescapeDataString(parts["name"].Value);
+        var risky = FindRiskyCharacters(name, isKey: parts["kind"].Value is "keys" or "elements");
         if (risky.Length == 0)
         {
             // Only a key has slashes here. Some proxies refuse escaped ones.
@@ -54,8 +58,17 @@ internal sealed partial class NameSender(HttpMessageHandler next) : DelegatingHa
         if (failure.StatusCode is HttpStatusCode.TooManyRequests or >= HttpStatusCode.InternalServerError)
             return failure;
         failure.Dispose();
-        // If a plain name fails too, the reason is another one, such as a wrong token or an unknown tenant.
-        return await ProbeAsync(locks, FreeLock, cancellationToken) ?? await TrySendInQueryAsync(request, MaxRetries, cancellationToken)
+        // If a plain name fails too, the reason is another one: a wrong token, an unknown tenant, or a rule that allows only some paths.
+        if (await ProbeAsync(locks, FreeLock, cancellationToken) is { } refusal)
+        {
+            if (risky.Any(UrlSyntax.Contains) || name.Any(char.IsControl))
+                return refusal;
+            refusal.Dispose();
+            request.RequestUri = inPath;
+            return await base.SendAsync(request, cancellationToken);
+        }
+
+        return await TrySendInQueryAsync(request, MaxRetries, cancellationToken)
             ?? throw new CommandLineException(ExitCode.Failed, $"a proxy at {inPath.Authority} would change this name, and the node behind it is "
                 + "older than 0.5; nothing was changed. Upgrade the nodes, use a node's own address, or let the proxy pass paths unchanged");
     }

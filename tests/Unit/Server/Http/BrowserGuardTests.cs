@@ -1,4 +1,5 @@
 using System.Net;
+using Microsoft.AspNetCore.Http;
 using RaftKv.AspNetCore.Http;
 using RaftKv.Tests.Harness;
 using Xunit;
@@ -81,6 +82,20 @@ public class BrowserGuardTests
             Assert.Equal(HttpStatusCode.Forbidden, await node.StatusAsync("PUT", "/v1/tenants/carts", ("Host", host), ("Origin", origin)));
     }
 
+    [Theory]
+    [InlineData("https", "")]
+    [InlineData("http", "same-site")]
+    public async Task A_server_accepts_an_origin_with_its_host_and_an_application_asks_for_more(string scheme, string site)
+    {
+        var request = new DefaultHttpContext().Request;
+        (request.Method, request.Scheme, request.Host) = ("PUT", scheme, new HostString("localhost:8080"));
+        request.Headers.Origin = "http://localhost:8080";
+        request.Headers["Sec-Fetch-Site"] = site;
+        await new BrowserGuard(new WebSettings(), requiresToken: false).RunAsync(request.HttpContext, _ => Task.CompletedTask);
+        Assert.Equal(200, request.HttpContext.Response.StatusCode);
+        Assert.NotNull(PageOrigin.FindRefusal(request, requiresToken: false, hasLogin: true));
+    }
+
     [Fact]
     public async Task A_refusal_names_both_origins_and_a_token_does_not_help_at_a_node_that_checks_none()
     {
@@ -97,6 +112,7 @@ public class BrowserGuardTests
         using var preflight = await node.SendAsync("OPTIONS", "/v1/tenants/users", ("Origin", Page), ("Access-Control-Request-Method", "PUT"),
             ("Access-Control-Request-Headers", "authorization,content-type"));
         Assert.Equal(HttpStatusCode.NoContent, preflight.StatusCode);
+        Assert.Contains(NameInQuery.Header, HeaderOf(preflight, "Access-Control-Expose-Headers"), StringComparison.Ordinal);
         Assert.Contains("PUT", HeaderOf(preflight, "Access-Control-Allow-Methods"), StringComparison.Ordinal);
         Assert.Equal("authorization,content-type", HeaderOf(preflight, "Access-Control-Allow-Headers"));
         foreach (var (method, path, status) in new[] { ("PUT", "/v1/tenants/users", HttpStatusCode.Created),

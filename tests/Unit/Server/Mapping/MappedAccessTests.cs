@@ -224,6 +224,20 @@ public sealed class MappedAccessTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_path_that_the_policy_denies_is_denied_with_its_name_in_the_query()
+    {
+        const string Data = "/raftkv/v1/tenants/default";
+        PathString[] denied = [Key, "/raftkv/v1/tokens", $"{Data}/queues/mail/discard"];
+        await using var web = await StartAsync(Node, app => app.MapRaftKv("/raftkv").RequireAuthorization(
+            policy => policy.RequireAssertion(check => !denied.Any(path => ((HttpContext)check.Resource!).Request.Path.StartsWithSegments(path)))));
+        await web.SignInAsync("ada");
+        Assert.Equal(403, await web.StatusAsync($"PUT {Data}/keys-by-name?name=%6B v"));
+        Assert.Equal(403, await web.StatusAsync("DELETE /raftkv/v1/tokens-by-name?name=a"));
+        Assert.Equal(403, await web.StatusAsync($"POST {Data}/queues-by-name/discard?name=mail"));
+        Assert.Equal(204, await web.StatusAsync($"PUT {Data}/keys-by-name?name=a%00%FF v"));
+    }
+
+    [Fact]
     public async Task Anonymous_routes_answer_only_to_known_names()
     {
         await using var web = await StartAsync(Node, app =>

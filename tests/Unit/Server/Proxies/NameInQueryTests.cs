@@ -28,12 +28,10 @@ public class NameInQueryTests
     }
 
     [Fact]
-    public async Task A_request_for_a_key_a_lock_or_a_lease_drops_no_tenant()
+    public async Task Input_that_is_meant_for_a_proxy_gets_only_a_warning()
     {
         await using var node = await HttpNode.StartAsync();
-        Assert.Equal(HttpStatusCode.BadRequest, await node.StatusAsync("DELETE", Orders, ("If-Match", "\"7\"")));
-        Assert.Equal(HttpStatusCode.BadRequest, await node.StatusAsync("DELETE", $"{Orders}?owner=me"));
-        Assert.Equal(HttpStatusCode.BadRequest, await node.StatusAsync("DELETE", $"{Orders}?token=7"));
-        Assert.Equal(HttpStatusCode.NoContent, await node.StatusAsync("DELETE", Orders, ("If-Match", "*"), ("X-Original-URI", $"/ops{Orders}")));
+        using var answer = await node.SendAsync("DELETE", $"{Orders}?owner=me&token=7", ("If-Match", "\"7\""), ("X-Original-URI", $"/ops{Orders}"));
+        Assert.Equal((HttpStatusCode.NoContent, true), (answer.StatusCode, answer.Headers.Contains("RaftKv-Warning")));
     }
 }

@@ -34,6 +34,23 @@ public class NameSenderTests
         }
     }
 
+    [Theory]
+    [InlineData("keys/users%2Fada%40example.com", HttpStatusCode.NoContent)]
+    [InlineData("keys/a%2F%2Fb", HttpStatusCode.Forbidden)]
+    [InlineData("keys/a%3Fb", HttpStatusCode.Forbidden)]
+    public async Task A_proxy_that_allows_only_keys_in_the_path_gets_those_that_it_cannot_change(string path, HttpStatusCode expected)
+    {
+        using var client = new HttpClient(new NameSender(new OnlyKeys()));
+        Assert.Equal(expected, (await client.DeleteAsync(new Uri($"http://localhost/v1/tenants/t/{path}"))).StatusCode);
+    }
+
+    private sealed class OnlyKeys : HttpMessageHandler
+    {
+        protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken) =>
+            Task.FromResult(new HttpResponseMessage(
+                request.RequestUri!.AbsolutePath.Contains("/keys/", StringComparison.Ordinal) ? HttpStatusCode.NoContent : HttpStatusCode.Forbidden));
+    }
+
     /// <summary>A proxy whose nodes answer in turn.</summary>
     private sealed class Balancer(string[] versions, bool decodesSlashes, HttpStatusCode unknownPath) : HttpMessageHandler
     {

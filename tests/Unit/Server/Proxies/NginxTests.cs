@@ -103,14 +103,24 @@ public sealed class NginxTests(Browser browser) : IClassFixture<Browser>, IDispo
     [BrowserFact]
     public async Task The_console_repeats_a_request_that_a_node_of_an_earlier_version_refuses()
     {
-        await using var node = await HttpNode.StartAsync(RequireToken);
+        await using var node = await HttpNode.StartAsync(view => RequireToken(view) with
+        {
+            Describe = () => view.Describe() with
+            {
+                Nodes = [new("n1", "127.0.0.1:1", true) { Version = "0.5.0" }, new("n2", "127.0.0.1:2", true) { Version = "0.4.0" }],
+            },
+        });
         await node.Tenants.Open("default").PutAsync("..", "free");
         var page = await browser.OpenAsync(new Uri(node.Address, "#/data?key=.."));
         await page.RouteAsync("**/keys-by-name?*", route => route.FulfillAsync(route.Request.Headers.ContainsKey("authorization")
             ? new() { Status = 404, Body = "the path is unknown" }
             : new() { Status = 401, Body = "no token", Headers = [new("WWW-Authenticate", "Bearer realm=\"RaftKv\"")] }), new() { Times = 4 });
+        foreach (var file in new[] { "**/console/script", "**/console/style" })
+            await page.RouteAsync(file, route => route.FulfillAsync(new() { Status = 401, Body = "no token" }), new() { Times = 2 });
+        await page.ReloadAsync();
         await EnterTokenAsync(page);
         await Expect(page.GetByLabel("Value", new() { Exact = true })).ToHaveValueAsync("free");
+        await Expect(page.Locator("body > header")).ToHaveCSSAsync("display", "flex");
     }
 
     [SkippableTheory]
