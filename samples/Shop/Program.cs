@@ -50,7 +50,7 @@ var quickHandOver = new SingletonOptions { LockTime = TimeSpan.FromSeconds(3), T
 builder.Services.AddSingleton<Books>();
 builder.Services.AddHostedService<Cashier>();
 builder.Services.AddRaftKvSingleton<Accountant>("accountant", quickHandOver);
-builder.Services.AddRaftKvSchedule("report", "* * * * *", "Europe/Berlin",
+builder.Services.AddRaftKvSchedule("report", "* * * * *", "UTC",
     (run, services, stop) => services.GetRequiredService<Books>().ReportAsync(run, stop), quickHandOver);
 
 // A customer can order five times at once, and then once in two seconds, at all instances together.

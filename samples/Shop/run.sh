@@ -36,6 +36,6 @@ fi
 dotnet build samples/Shop -c Release -nologo -clp:ErrorsOnly
 trap 'kill $(jobs -p) 2>/dev/null; wait' INT TERM
 for instance in 1 2 3; do
-  samples/Shop/run.sh "$instance" > >(trap '' INT; sed -u "s/^/n$instance: /") &
+  bash samples/Shop/run.sh "$instance" > >(trap '' INT; sed -u "s/^/n$instance: /") &
 done
 wait
