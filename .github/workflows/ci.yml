@@ -55,7 +55,7 @@ jobs:
       options: --init
     timeout-minutes: 240
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates curl git libicu72 procps zlib1g-dev
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates curl git libicu72 procps tzdata zlib1g-dev
       - uses: actions/checkout@v5
         with:
           # The tests of upgrades build released commits.

@@ -34,6 +34,6 @@ public partial class TierTests
     private static partial Regex NextMember();
 
     [GeneratedRegex(@"\b(?:TestCluster|TestNode|RaftKvNode\.StartAsync|RealCluster|RealTime|ServerProcess|ChildProcess|BuiltProgram|Process\.Start"
-        + @"|Stopwatch|BrowserFact)\b")]
+        + @"|Stopwatch|BrowserFact|JobHosts)\b")]
     private static partial Regex RealTime();
 }

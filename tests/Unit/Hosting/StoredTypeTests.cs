@@ -6,6 +6,7 @@ using Microsoft.Extensions.Logging;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.StoredTypes;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Jobs;
 using Xunit;
 
@@ -95,6 +96,7 @@ public sealed partial class StoredTypeTests
     }
 
     [ApiFact]
+    [Trait(Tier.Name, Tier.Gate)]
     public async Task Each_call_that_takes_a_type_warns_and_goes_on()
     {
         await using var hosts = await JobHosts.CreateAsync();
