@@ -64,7 +64,7 @@ internal sealed class KeyRingStore(Tenant tenant, Catalogue catalogue)
         var copies = await ReadCopiesAsync(cancellationToken).ConfigureAwait(false);
         var records = await MergeAsync(copies, cancellationToken).ConfigureAwait(false);
         // The tenant never has a key without its revocation: revocations are written first, and deleted last.
-        foreach (var (id, record) in records.OrderBy(r => r.Key.StartsWith("key-", StringComparison.Ordinal) == IsElement(r.Value.Record)))
+        foreach (var (id, record) in records.OrderBy(r => IsKeyId(r.Key) == IsElement(r.Value.Record)))
         {
             var (text, own) = (record.Record, copies.Where(c => c.Id == id).Select(c => c.Stored).ToList());
             if (text.StartsWith(Deleted, StringComparison.Ordinal))
@@ -81,6 +81,8 @@ internal sealed class KeyRingStore(Tenant tenant, Catalogue catalogue)
         }
     }
 
+    private static bool IsKeyId(string id) => id.StartsWith(KeyRingRecords.KeyIdPrefix, StringComparison.Ordinal);
+
     private static bool IsElement(string text) =>
         !text.StartsWith(Deleting, StringComparison.Ordinal) && !text.StartsWith(Deleted, StringComparison.Ordinal);
 
@@ -89,7 +91,7 @@ internal sealed class KeyRingStore(Tenant tenant, Catalogue catalogue)
         KeyIdOf(XElement.Parse(text)) ?? Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)));
 
     private static string? KeyIdOf(XElement? element) =>
-        element?.Name.LocalName == "key" && Guid.TryParse(element.Attribute("id")?.Value, out var id) ? $"key-{id}" : null;
+        element?.Name.LocalName == "key" && Guid.TryParse(element.Attribute("id")?.Value, out var id) ? KeyRingRecords.KeyIdPrefix + id : null;
 
     private static string? RevokedIdOf(string text) =>
         text.Length > 0 && XElement.Parse(text) is { Name.LocalName: "revocation" } revocation ? KeyIdOf(revocation.Element("key")) : null;

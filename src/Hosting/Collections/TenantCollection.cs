@@ -51,7 +51,7 @@ public abstract class TenantCollection
         where TBuffer : IBufferedCollection
     {
         ArgumentNullException.ThrowIfNull(transaction);
-        return transaction.IsFor(Client)
+        return transaction.TryAdmit(Client)
             ? transaction.Open(_access.Key, kind, create)
             : throw new ArgumentException("The transaction belongs to another tenant than the collection.", nameof(transaction));
     }

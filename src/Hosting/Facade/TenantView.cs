@@ -61,7 +61,7 @@ public sealed class TenantView<T>
     public TransactionView<T> In(TenantTransaction transaction)
     {
         ArgumentNullException.ThrowIfNull(transaction);
-        return transaction.IsFor(_tenant.Client)
+        return transaction.TryAdmit(_tenant.Client)
             ? new(transaction, KeyOf, _serializer)
             : throw new ArgumentException("The transaction belongs to another tenant than the view.", nameof(transaction));
     }

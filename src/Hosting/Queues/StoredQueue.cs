@@ -91,7 +91,7 @@ internal sealed class StoredQueue
     public TenantTransaction Check(TenantTransaction transaction)
     {
         ArgumentNullException.ThrowIfNull(transaction);
-        return transaction.IsFor(Client)
+        return transaction.TryAdmit(Client)
             ? transaction : throw new ArgumentException("The transaction belongs to another tenant than the queue.", nameof(transaction));
     }
 

@@ -2,6 +2,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting.Requests;
 
@@ -101,6 +102,22 @@ internal sealed class TenantClient(
 
     /// <summary>True if the other client was opened with the same name.</summary>
     public bool IsSameTenant(TenantClient other) => keys.IsSameTenant(other.Keys);
+
+    /// <summary>Keeps pinned work with the tenant of a handle that takes part in it. False if the handle was opened with another name.</summary>
+    /// <exception cref="UnknownTenantException">The two are pinned to different tenants of one name.</exception>
+    public bool TryJoin(TenantClient handle)
+    {
+        if (!IsSameTenant(handle))
+            return false;
+        if (keys is PinnedRouter own && handle.Keys is PinnedRouter { Id: not 0 and var id })
+        {
+            own.OnReached(id);
+            if (!own.Allows(id))
+                throw UnknownTenantException.Because($"tenant {Name} was dropped");
+        }
+
+        return true;
+    }
 
     /// <summary>Returns the partition and the group of a key, as the router knows them.</summary>
     public PartitionRoute RouteOf(ReadOnlySpan<byte> key) => keys.RouteOf(keys.HashOf(key));

@@ -35,7 +35,8 @@ public sealed partial class TenantTransaction
     /// <summary>Exception of a handle that found a key of another kind; null if there is none. It fails the transaction, even if caught.</summary>
     internal WrongValueException? FailedQuery { get; private set; }
 
-    internal bool IsFor(TenantClient client) => _client.IsSameTenant(client);
+    /// <inheritdoc cref="TenantClient.TryJoin"/>
+    internal bool TryAdmit(TenantClient handle) => _client.TryJoin(handle);
 
     /// <summary>Returns the only buffer of a key's collection.</summary>
     /// <exception cref="WrongValueException">The transaction has opened the key as another kind.</exception>

@@ -33,6 +33,7 @@ public sealed class NamesakeRestoreTests : IAsyncLifetime
     [InlineData("drop create", "new", 0, LeftOut)]
     [InlineData("drop restore", "old", 0, null)]
     [InlineData("drop create name", "old", 0, null)]
+    [InlineData("drop create mistake", "new", 0, LeftOut)]
     [InlineData("drop copy", "new", 0, LeftOut)]
     [InlineData("rebuild restore", "old", 1, null)]
     [InlineData("rebuild restore drop create", "new", 0, LeftOut)]
@@ -73,11 +74,20 @@ public sealed class NamesakeRestoreTests : IAsyncLifetime
         "restore" => RestoreAsync(new()),
         "replace" => RestoreAsync(new() { Replace = true }),
         "name" => RestoreAsync(new() { Tenants = [Name], Replace = true }),
+        "mistake" => ReplaceAndUndoAsync(),
         "copy" => RestoreAsync(new() { Tenants = ["default"], As = Name }),
         _ => RebuildAsync(),
     };
 
     private Task<RestoreReport> RestoreAsync(RestoreOptions options) => Node.RestoreAsync(new MemoryStream(_backup), options);
+
+    private async Task ReplaceAndUndoAsync()
+    {
+        using var own = new MemoryStream();
+        await Node.BackupAsync(own);
+        await RunAsync("name");
+        await Node.RestoreAsync(new MemoryStream(own.ToArray()), new() { Tenants = [Name], Replace = true });
+    }
 
     private async Task RebuildAsync()
     {

@@ -4,6 +4,7 @@ using RaftKv.Caching;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Hosting.Transactions;
 using RaftKv.Tests.Harness;
 using Xunit;
 using static RaftKv.Tests.Unit.Hosting.NodeWaits;
@@ -94,6 +95,24 @@ public sealed class NamesakeTests : IAsyncLifetime
             await _named.Hash("hash").In(tx).PutAsync("field", "old");
         }));
         Assert.Empty(await _named.ScanAsync("").ToListAsync());
+    }
+
+    [ApiFact]
+    public async Task A_handle_of_the_old_tenant_does_not_reach_the_new_one_through_a_transaction()
+    {
+        var former = _named.Pin();
+        await former.PutAsync("key", "old");
+        await _named.TransactAsync(WriteAsync);
+        await CreateAgainAsync();
+        await IsRefusedAsync(_named.TransactAsync(WriteAsync));
+        await IsRefusedAsync(_named.TransactAsync(async tx =>
+        {
+            await tx.GetAsync("key");
+            await WriteAsync(tx);
+        }));
+        Assert.Empty(await _named.ScanAsync("").ToListAsync());
+
+        async Task WriteAsync(TenantTransaction tx) => await former.Hash("hash").In(tx).PutAsync("field", "old");
     }
 
     [ApiFact]
@@ -195,11 +214,15 @@ public sealed class NamesakeTests : IAsyncLifetime
     public async Task The_key_ring_waits_for_a_restore_but_does_not_pass_to_a_new_tenant()
     {
         var ring = new KeyRingStore(_named, KeyRingStore.OpenCatalogue(_named));
-        await ring.AddAsync("<key />", null);
+        var key = $"<key id='{Guid.Empty}' />";
+        var revocation = $"<revocation>{key}</revocation>";
+        await ring.AddAsync(key, null);
+        await ring.AddAsync(revocation, null);
         await Operator.DropAsync(Name);
-        Assert.Single(await ring.ReadAsync());
+        Assert.Contains(key, await ring.ReadAsync());
         await Operator.CreateAsync(Name);
-        Assert.Empty(await ring.ReadAsync());
+        // A backup from before the revocation can still bring the key back.
+        Assert.Equal(revocation, Assert.Single(await ring.ReadAsync()));
     }
 
     private static async Task IsRefusedAsync(Task work) => await Assert.ThrowsAsync<UnknownTenantException>(() => work.WaitAsync(Patience));

@@ -66,10 +66,12 @@ internal sealed class RestoreCommit(Catalogue catalogue, TenantPartitions partit
             // Only a copy under another name has no origin.
             foreach (var copy in created.Where(t => t is { IsDefault: false, Database: 0, Record.Origin: null }))
                 await catalogue.ClearKeyRingAsync(update, copy.Name, cancellationToken).ConfigureAwait(false);
-            // A replaced tenant keeps its record, and gains the tokens. A namesake also gains the origin of its new data.
+            // A replaced tenant keeps its record, and gains the tokens. Its origin follows its data: to a namesake's, and back again.
             foreach (var tenant in restore.Tenants.Where(t => t is { Replaced: not null, Database: 0 }))
             {
-                var origin = restore.IsInitial || restore.Namesakes.Names.Contains(tenant.Tenant) ? tenant.Record.Origin : null;
+                var hasOtherOrigin = tenant.Replaced!.Origin is { } recorded
+                    ? recorded != tenant.Record.Origin : restore.IsInitial || restore.Namesakes.Names.Contains(tenant.Tenant);
+                var origin = hasOtherOrigin ? tenant.Record.Origin : null;
                 if (origin is null && tenant.Record.TokenHashes.Count == 0)
                     continue;
                 var (present, revision) = await catalogue.GetTenantAsync(tenant.Name, cancellationToken).ConfigureAwait(false);

@@ -54,6 +54,8 @@ internal sealed class Installation(string name) : INodeDialler, IAsyncDisposable
 
     public RaftKvClient Connect(string? token = null) => _cluster.CreateClient(this, o => (o.Tenant, o.Token) = (name, token));
 
+    public RaftKvClient ConnectAsOperator() => _cluster.CreateClient(this, static _ => { });
+
     public async Task<IServiceProvider> StartHostAsync(Action<HostApplicationBuilder> configure)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);

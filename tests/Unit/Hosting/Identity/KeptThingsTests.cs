@@ -32,6 +32,7 @@ public sealed class KeptThingsTests
         ["cached settings"] = (SettingsAsync, [Reuse.Rollback, Reuse.NewTenant]),
         ["request id of a node"] = (site => RequestIdAsync(site, site.Tenant), [Reuse.Rollback, Reuse.NewTenant]),
         ["request id of a client"] = (site => RequestIdAsync(site, site.Connect().Tenant), [Reuse.Rollback, Reuse.NewTenant]),
+        [nameof(CurrentTenant)] = (CurrentTenantAsync, [Reuse.Rollback]),
         ["receipt"] = (ReceiptAsync, [Reuse.Rollback]),
         ["access token"] = (AccessTokenAsync, [Reuse.Rollback]),
         ["cursor"] = (CursorAsync, [Reuse.Rollback]),
@@ -53,7 +54,8 @@ public sealed class KeptThingsTests
         foreach (var (thing, reuse) in Things.Keys.SelectMany(thing => Enum.GetValues<Reuse>().Select(reuse => (thing, reuse))))
         {
             cases.Add(thing, reuse, "shop");
-            if (reuse != Reuse.NewTenant)
+            // The default tenant cannot be dropped, and no resolver leads to it.
+            if (reuse != Reuse.NewTenant && thing != nameof(CurrentTenant))
                 cases.Add(thing, reuse, "default");
         }
 
@@ -123,6 +125,21 @@ public sealed class KeptThingsTests
             var outcome = await site.Tenant.GetOutcomeAsync(id);
             Assert.True(outcome == committed || outcome.Kind == OutcomeKind.Unknown, $"{outcome} belongs to another write");
             return outcome == committed;
+        };
+    }
+
+    private static async Task<Use> CurrentTenantAsync(Installation site)
+    {
+        var services = await site.StartHostAsync(
+            builder => builder.Services.AddTenantResolver(_ => site.Name).AddRaftKvClient(site.ConnectAsOperator()));
+        using var request = services.CreateScope();
+        var (tenant, key) = (request.ServiceProvider.GetRequiredService<CurrentTenant>().Tenant, site.Era);
+        await tenant.GetAsync(key);
+        return async () =>
+        {
+            var isWritten = await UnlessAsync<UnavailableException>(() => tenant.PutAsync(key, "").AsTask());
+            Assert.Equal(isWritten, await site.Tenant.GetAsync(key) is not null);
+            return isWritten;
         };
     }
 
