@@ -30,7 +30,8 @@ public sealed partial class Packages : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        await RunDotnetAsync(Repository, "pack", "RaftKv.sln", "-c", Configuration, "--no-build", "-m:1", "-p:TreatWarningsAsErrors=true", "-o", Feed);
+        await RunDotnetAsync(
+            Repository, "pack", "RaftKv.sln", "-c", Configuration, "--no-build", "-m:1", "-p:TreatWarningsAsErrors=true", "-o", Feed);
         // Added to the package sources of the machine.
         await File.WriteAllTextAsync(Path.Combine(_directory, "nuget.config"),
             """<configuration><packageSources><add key="raftkv" value="feed" /></packageSources></configuration>""");

@@ -154,7 +154,9 @@ public sealed class HandlerThreadTests : IDisposable
         _shard.Ask(static into => TestCommands.Encode(into, "unknown", "", "k"));
         _shard.Ask(Call("b"));
         RunUntil(() => _shard.Replica.Halt is not null);
-        Assert.Equal(("a", new CommandResult(first.Result.Span).Revision + 1, 1), (ReplyOf(first), _shard.Replica.Halt!.Index, _threads.Count));
+        var offset = _shard.Replica.Machine.RevisionOf(0) - _shard.Replica.Machine.Applied.Index;
+        var next = new CommandResult(first.Result.Span).Revision - offset + 1;
+        Assert.Equal(("a", next, 1), (ReplyOf(first), _shard.Replica.Halt!.Index, _threads.Count));
     }
 
     [Fact]

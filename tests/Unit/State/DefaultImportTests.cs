@@ -48,9 +48,8 @@ public sealed class DefaultImportTests : IDisposable
         var last = Put("e");
         Assert.True(last > 1_002);
         Assert.Equal(last, _group.Machine.RevisionOf(0));
-        // The numbers of sessions are log indexes.
-        Assert.Equal(_group.Index + 1, _group.OpenSession());
-        // So are the numbers of cuts.
+        // The numbers of sessions are revisions, and those of cuts are log indexes.
+        Assert.Equal(last + 1, _group.OpenSession());
         var cut = new CommandResult(_group.Apply(into => CutCommand.Encode(into, 1, 100))).Revision;
         Assert.Equal(_group.Index, cut);
         Assert.Equal(ResultStatus.Ok, Status(_group.Apply(into => ResumeCutCommand.Encode(into, cut))));
