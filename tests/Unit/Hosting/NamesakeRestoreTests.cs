@@ -1,3 +1,4 @@
+using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Tests.Harness;
@@ -63,6 +64,29 @@ public sealed class NamesakeRestoreTests : IAsyncLifetime
         var report = await RestoreAsync(new() { Tenants = [Name], Replace = true });
         Assert.StartsWith(Replaced, Assert.Single(report.Notices), StringComparison.Ordinal);
         Assert.Equal("old", (await Node.Tenants.Open(Name).GetAsync("data"))?.Text);
+    }
+
+    [Fact]
+    public async Task A_namesake_is_left_out_with_all_its_databases()
+    {
+        await (await OpenDatabaseAsync()).PutAsync("data", "old");
+        using var backup = new MemoryStream();
+        await Node.BackupAsync(backup);
+        _backup = backup.ToArray();
+        await RunAsync("drop");
+        await RunAsync("create");
+        var database = await OpenDatabaseAsync();
+        await database.PutAsync("data", "new");
+
+        var report = await RestoreAsync(new() { Replace = true });
+        Assert.Equal("new", (await database.GetAsync("data"))?.Text);
+        Assert.Equal("default", Assert.Single(report.Tenants).Name);
+
+        async Task<Tenant> OpenDatabaseAsync()
+        {
+            var record = await Node.Tenants.ReadLocalRecordAsync(Name, default);
+            return new(Node.Executor, Node.Tenants.RoutesOfDatabase(Name, record!.Id, 3), CommandLimits.Default, Node.Options.RequestTimeout);
+        }
     }
 
     private static Task<Cluster> StartAsync() => Cluster.StartAsync(1, options => options.RequestTimeout = TimeSpan.FromMinutes(1));

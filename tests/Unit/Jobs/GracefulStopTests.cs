@@ -85,6 +85,26 @@ public sealed class GracefulStopTests
             services.AddSingleton<Func<CancellationToken, Task>>(HandleAsync).AddRaftKvSingleton<Service>();
     }
 
+    [Fact]
+    public async Task An_embedded_node_waits_for_the_handlers_of_a_stop_that_is_cut_short()
+    {
+        await using var hosts = await JobHosts.CreateAsync();
+        using var impatient = new CancellationTokenSource();
+        var host = await StartAsync(hosts, Timeout.InfiniteTimeSpan);
+        // The host of a test node lacks the service that stops the node.
+        var service = ActivatorUtilities.CreateInstance<RaftKvHostedService>(host.Services);
+        var grace = host.Services.GetRequiredService<WorkerGrace>().WaitAsync(impatient.Token);
+        await impatient.CancelAsync();
+        await grace;
+
+        var stopped = service.StoppedAsync(impatient.Token);
+        Assert.False(stopped.IsCompleted);
+        Assert.Equal(2, await hosts.Cluster.Tenant.Queue("pool").CountAsync());
+        _finish.SetResult();
+        // On a busy machine, the stop of the node can outlast its token.
+        await Task.WhenAny(stopped);
+    }
+
     private static async Task AssertCountsAsync(JobHosts hosts, long count)
     {
         foreach (var name in Queues)

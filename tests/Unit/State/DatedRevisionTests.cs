@@ -1,8 +1,10 @@
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Commands.Watches;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Locks;
 using RaftKv.Tests.Harness.State;
 using Xunit;
 
@@ -75,6 +77,34 @@ public sealed class DatedRevisionTests : IDisposable
         Raise();
         Put();
         Assert.Equal(expected, new CommandResult(_group.Query(into => WatchCommand.Encode(into, from, 1_000, isWhole: false, []))).Status);
+    }
+
+    /// <summary>Replicas of 0.4 must open the same session.</summary>
+    [Fact]
+    public void A_released_level_numbers_sessions_by_the_log_index_also_after_a_restore()
+    {
+        _group.Apply(into => SetFeatureLevelCommand.Encode(into, 4));
+        Restore(lastRevision: Date);
+        Assert.True(Put() > Date);
+        Assert.Equal(_group.Index + 1, _group.OpenSession());
+    }
+
+    [Theory]
+    [InlineData(0u)]
+    [InlineData(7u)]
+    public void A_partition_from_a_backup_with_low_revisions_stays_above_the_date(uint partition)
+    {
+        Raise();
+        _group.Partition = partition;
+        Restore(lastRevision: 100);
+        Assert.Equal(Date + 3, Put());
+    }
+
+    private void Restore(ulong lastRevision)
+    {
+        _group.Apply(into => BeginImportCommand.Encode(into, BeginImportCommand.Backup, number: 1, order: 1, _group.Time));
+        var result = _group.Apply(into => ActivateCommand.Encode(into, number: 1, lastRevision, default, PartitionGuards.None));
+        Assert.Equal(ResultStatus.Ok, new CommandResult(result).Status);
     }
 
     private ResultStatus Raise(int level = SetFeatureLevelCommand.DatedLevel) =>

@@ -1,7 +1,10 @@
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Requests;
+using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
+using MemoryCluster = RaftKv.Testing.TestCluster;
 
 namespace RaftKv.Tests.Unit.Hosting.Identity;
 
@@ -71,5 +74,27 @@ public sealed class RebuiltClusterTests
         var first = (await site.Tenant.PutAsync("k", "")).Revision;
         await site.UndergoAsync(Reuse.Recovery);
         Assert.True((await site.Tenant.PutAsync("k", "")).Revision > first + 500);
+    }
+
+    [Fact]
+    public async Task No_founder_holds_writes_back_if_another_one_upgrades_manually()
+    {
+        await using var cluster = new TestCluster(2, o => o.ManualUpgrade = o.NodeName == "n2");
+        await cluster.StartAllAsync();
+        // A write shows the wait only if the first node leads. After 20 s the wait ends in any case.
+        Assert.True(SpinWait.SpinUntil(() => !cluster[0].Runtime.IsAwaitingFirstLevel, TimeSpan.FromSeconds(18)));
+        Assert.True((await cluster[0].DefaultTenant.PutAsync("k", "")).Written);
+    }
+
+    [Fact]
+    public async Task A_client_stays_healthy_if_another_cluster_has_only_one_of_its_addresses()
+    {
+        await using var one = await MemoryCluster.StartAsync(1);
+        await using var other = await MemoryCluster.StartAsync(2);
+        var client = one.CreateClient(new TestDialler([one.Nodes[0], other.Nodes[1]]), null);
+        Assert.True(SpinWait.SpinUntil(
+            () => client.Executor.Describe() is (true, _, var nodes) && nodes.Contains(PortRefusal.OtherCluster, StringComparison.Ordinal),
+            TimeSpan.FromMinutes(1)));
+        Assert.Equal(HealthStatus.Healthy, (await new ClientHealthCheck(client, []).CheckHealthAsync(new())).Status);
     }
 }

@@ -1,4 +1,8 @@
 using RaftKv.AspNetCore.Http;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.State;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness;
 using Xunit;
 
@@ -22,5 +26,24 @@ public sealed class NamesakeApiTests
         await socket.SendAsync("old"u8.ToArray());
         Assert.Equal("HTTP/1.1 404 Not Found", await answers.ReadLineAsync());
         Assert.Null(await next.GetAsync("k"));
+    }
+
+    [Fact]
+    public async Task A_request_reaches_the_tenant_of_its_token_although_the_router_knows_only_the_previous_one()
+    {
+        await using var cluster = await RaftKv.Testing.TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
+        var node = cluster.Nodes[0].Node;
+        await node.Tenants.CreateAsync("orders");
+        // The node does not tell this router of changes in the catalogue.
+        var router = new TenantRouters(node.Executor, TimeProvider.System).Of("orders");
+        var lagging = new Tenant(node.Executor, router, CommandLimits.Default, node.Options.RequestTimeout);
+        await lagging.PutAsync("k", "old");
+        await node.Tenants.DropAsync("orders");
+        await (await node.Tenants.CreateAsync("orders")).PutAsync("k", "new");
+
+        var id = (await node.Tenants.ReadLocalRecordAsync("orders", default))!.Id;
+        var admitted = new Tenant(await lagging.Client.PinAsync(id, default));
+        Assert.Equal(id, admitted.Client.Keys.Layout?.Tenant);
+        Assert.Equal("new", (await admitted.GetAsync("k"))?.Text);
     }
 }

@@ -224,6 +224,15 @@ public sealed class MappedAccessTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_token_header_does_not_lend_the_login_to_a_page_of_another_origin()
+    {
+        await using var web = await StartAsync(Node, app => app.MapRaftKv("/raftkv").RequireAuthorization(Operators).AllowTokens(Token));
+        await web.SignInAsync("ada");
+        Assert.Equal(403, await web.StatusAsync($"PUT {Key} v", ("Origin", "http://other.example"), ("RaftKv-Authorization", "Bearer any")));
+        Assert.Null(await Node.Tenant.GetAsync("k"));
+    }
+
+    [Fact]
     public async Task A_path_that_the_policy_denies_is_denied_with_its_name_in_the_query()
     {
         const string Data = "/raftkv/v1/tenants/default";

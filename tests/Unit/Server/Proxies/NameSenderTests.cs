@@ -10,6 +10,7 @@ public class NameSenderTests
 {
     [Theory]
     [InlineData("new", true, "keys/a%2F%2Fb", "keys-by-name?name=a%2F%2Fb")]
+    [InlineData("new", true, "leases/a%2Fb", "leases-by-name?name=a%2Fb")]
     [InlineData("old", false, "keys/a%2F%2Fb", "keys/a%2F%2Fb")]
     [InlineData("old", true, "keys/a%2Fb", "keys/a/b")]
     [InlineData("old", true, "keys/a%2Fb%20c", "keys/a/b%20c")]
