@@ -139,7 +139,8 @@ internal sealed class ChangeWatch(IChangeSource source)
 
     private HistoryCompactedException Compacted(PartitionCursor cursor, ulong first)
     {
-        cursor.Revision = first;
+        // A position cannot have revision 0. The first entry of a log changes no key.
+        cursor.Revision = Math.Max(first, 1);
         return new HistoryCompactedException(
             "The change history no longer reaches back to the position of the watch. No change before the position was left out.",
             Batch([]).Position);
