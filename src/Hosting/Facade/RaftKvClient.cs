@@ -58,7 +58,11 @@ public sealed class RaftKvClient : IDisposable
         {
             CallerClock = clock.GetType() == typeof(ClientClock) ? null : clock,
         };
-        Renewer = context.Share(() => new LockRenewer(Executor) { Logger = context.Logger });
+        Renewer = context.Share(() => new LockRenewer(Executor)
+        {
+            Logger = context.Logger,
+            IsClusterReplaced = () => Executor.Describe().IsReplaced,
+        });
         var catalogue = new Catalogue(Executor, options.RequestTimeout);
         // The nodes apply limits and quotas.
         var clients = new TenantClients(catalogue, CommandLimits.Default, limiters: null)

@@ -34,6 +34,9 @@ internal sealed class LockRenewer : IDisposable
     /// <summary>Gets the unexpected exceptions of the timer.</summary>
     public Action<Exception>? OnDefect { get; set; }
 
+    /// <summary>Returns true if another cluster has taken the place of the one that granted the locks.</summary>
+    public Func<bool>? IsClusterReplaced { get; init; }
+
     /// <summary>Gets the exceptions of callbacks of <see cref="HeldLock.Lost"/>.</summary>
     public ILogger Logger { get; set; } = NullLogger.Instance;
 
@@ -109,12 +112,13 @@ internal sealed class LockRenewer : IDisposable
     private void RenewDue()
     {
         List<HeldLock> due;
+        var areAllLost = IsClusterReplaced?.Invoke() is true;
         lock (_gate)
         {
             // Stays only if an exception prevents the next schedule.
             _timer.Change(LongestPause, Timeout.InfiniteTimeSpan);
             var now = Now;
-            foreach (var ended in _held.Where(held => held.EndsAt < Now || held.IsTenantDropped))
+            foreach (var ended in _held.Where(held => areAllLost || held.EndsAt < Now || held.IsTenantDropped))
                 ended.MarkLost();
             _held.RemoveWhere(static held => held.IsLost || held.Lost.IsCancellationRequested);
             if (now < _next && _held.Count > 0)
