@@ -7,8 +7,8 @@ namespace RaftKv.Consensus.Transport;
 /// follows:
 /// 1. The founders connect and compare the list of nodes and the number of groups.
 /// 2. When founder 1 is connected to all others, it stores the identities of their data directories, draws the
-/// <see cref="ClusterId"/>, and makes its own identity final.
-/// 3. The other founders take the id and these identities from a node with a final identity, and become final too. A provisional
+/// <see cref="ClusterId"/>, chooses the <see cref="FoundingLevel"/>, and makes its own identity final.
+/// 3. The other founders take all that from a node with a final identity, and become final too. A provisional
 /// identity is replaced at the next start, so a start with wrong settings does not claim the data directory.
 /// Invariant: a final identity never changes, and it is durable before any peer hears of it (FoundingTests).
 /// Invariant: a founder with a final identity has durably stored the data directories of all founders
@@ -29,13 +29,25 @@ public sealed class OwnIdentity(NodeIdentity identity, Action<NodeIdentity, IRea
     /// <summary>Only one node decides. Two deciding nodes could have met different data directories of a third one.</summary>
     private const ulong FirstFounder = 1;
 
+    /// <summary>Programs below this feature level do not record the level of a founding.</summary>
+    private const int LowestFoundingLevel = 5;
+
     private readonly Lock _gate = new();
-    private readonly SortedDictionary<ulong, NodeIdentity> _agreeing = [];
+    private readonly SortedDictionary<ulong, (NodeIdentity Identity, int Level)> _agreeing = [];
     private readonly TaskCompletionSource _becameFinal = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile NodeIdentity _current = identity;
 
     /// <summary>Becomes part of the cluster's id if this node founds the cluster.</summary>
     public ulong RandomNumber { get; init; }
+
+    /// <summary>Highest feature level at which this node would found a cluster; 0 if an operator raises the level.</summary>
+    public int OfferedLevel { get; init; }
+
+    /// <summary>
+    /// The feature level that a founder stores with its final identity; 0 if the cluster gets its level by an upgrade. It can be used at once,
+    /// because no founder gets a frame before it has stored it.
+    /// </summary>
+    public int FoundingLevel { get; private set; }
 
     public NodeIdentity Current => _current;
 
@@ -63,8 +75,12 @@ public sealed class OwnIdentity(NodeIdentity identity, Action<NodeIdentity, IRea
     {
         lock (_gate)
         {
-            if (!_current.IsFinal && !_current.OtherFounders.Any())
-                BecomeFinal(_current.Number == FirstFounder ? DrawCluster() : _current.Cluster, []);
+            if (_current.IsFinal || _current.OtherFounders.Any())
+                return;
+            if (_current.Number == FirstFounder)
+                Found();
+            else
+                BecomeFinal(_current.Cluster, 0, []);
         }
     }
 
@@ -72,8 +88,9 @@ public sealed class OwnIdentity(NodeIdentity identity, Action<NodeIdentity, IRea
     /// <param name="peer">Identity of the peer.</param>
     /// <param name="incarnations">Data directories of the founders, by number, as a final peer has stored them; 0 for
     /// unknown ones.</param>
+    /// <param name="level">See <see cref="HandshakeResult.FoundingLevel"/>.</param>
     /// <exception cref="IOException">The disk failed. The identity may be final there, but not here.</exception>
-    public bool OnPeerAgreed(NodeIdentity peer, IReadOnlyList<ulong> incarnations)
+    public bool OnPeerAgreed(NodeIdentity peer, IReadOnlyList<ulong> incarnations, int level = 0)
     {
         if (_current.IsFinal)
             return true;
@@ -83,13 +100,13 @@ public sealed class OwnIdentity(NodeIdentity identity, Action<NodeIdentity, IRea
                 return true;
             if (!ClusterId.HaveSameSettings(_current.Cluster, peer.Cluster))
                 return false;
-            _agreeing[peer.Number] = peer;
+            _agreeing[peer.Number] = (peer, level);
             if (peer.IsFinal)
-                BecomeFinal(peer.Cluster, [.. _current.OtherFounders
+                BecomeFinal(peer.Cluster, level, [.. _current.OtherFounders
                     .Where(f => f.Number <= (ulong)incarnations.Count && incarnations[(int)f.Number - 1] != 0)
                     .Select(f => new NodeIdentity(peer.Cluster, f.Number, f.Name, incarnations[(int)f.Number - 1]))]);
             else if (_current.Number == FirstFounder && _current.OtherFounders.All(f => _agreeing.ContainsKey(f.Number)))
-                BecomeFinal(DrawCluster(), _agreeing.Values);
+                Found();
             return _current.IsFinal;
         }
     }
@@ -122,11 +139,15 @@ public sealed class OwnIdentity(NodeIdentity identity, Action<NodeIdentity, IRea
         }
     }
 
-    private ulong DrawCluster() => ClusterId.Founded(_current.Cluster, RandomNumber);
+    private void Found() => BecomeFinal(
+        ClusterId.Founded(_current.Cluster, RandomNumber),
+        _agreeing.Values.Select(f => f.Level).Append(OfferedLevel).Min(),
+        [.. _agreeing.Values.Select(f => f.Identity)]);
 
-    private void BecomeFinal(ulong cluster, IReadOnlyCollection<NodeIdentity> otherFounders)
+    private void BecomeFinal(ulong cluster, int level, IReadOnlyCollection<NodeIdentity> otherFounders)
     {
         var final = _current with { Cluster = cluster, IsFinal = true };
+        FoundingLevel = level < LowestFoundingLevel ? 0 : level;
         makeDurable(final, otherFounders);
         _current = final;
         _becameFinal.TrySetResult();

@@ -303,7 +303,7 @@ internal sealed partial class Peer : IAsyncDisposable
             var lost = ReceiveUntilLostAsync(connection, static () => { }, FrameType.KeepAlive);
             try
             {
-                if (!result.Self.IsFinal && !_own.OnPeerAgreed(result.Other, result.Incarnations))
+                if (!result.Self.IsFinal && !_own.OnPeerAgreed(result.Other, result.Incarnations, result.FoundingLevel))
                     await Task.WhenAny(lost, _own.BecameFinal);
                 else if (result.Self.IsFinal)
                     await lost;

@@ -29,11 +29,16 @@ internal sealed class ClusterUpgrade(MemberRecords members, Catalogue catalogue,
 {
     private static readonly byte[] Key = Encoding.UTF8.GetBytes("feature-level");
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
-    private static readonly LevelRecord First = new(FeatureLevel.First, []);
 
     /// <summary>Returns the level from this node's replica of the catalogue, which can be slightly behind.</summary>
-    public async Task<LevelRecord> ReadLocalAsync(CancellationToken cancellationToken) =>
-        (await ReadAsync(ReadConsistency.Stale, cancellationToken).ConfigureAwait(false)).Record;
+    public async Task<LevelRecord> ReadLocalAsync(CancellationToken cancellationToken)
+    {
+        var (record, _) = await ReadAsync(ReadConsistency.Stale, cancellationToken).ConfigureAwait(false);
+        // An empty replica cannot tell a cluster that was founded at its level from one whose upgrade is under way.
+        return record.Level == FeatureLevel.First && link.Node.Directory.Level > FeatureLevel.First
+            ? (await ReadAsync(ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false)).Record
+            : record;
+    }
 
     /// <summary>
     /// Starts to raise the cluster to the highest level that all members know. Changes nothing if the cluster has this
@@ -100,10 +105,16 @@ internal sealed class ClusterUpgrade(MemberRecords members, Catalogue catalogue,
         }
     }
 
-    private async Task<(LevelRecord Record, ulong Revision)> ReadAsync(ReadConsistency consistency, CancellationToken cancellationToken) =>
-        await catalogue.ReadAsync(Key, LevelRecord.Read, consistency, cancellationToken).ConfigureAwait(false) is { } entry
+    /// <summary>Without a record, the cluster has the level of its founding. An upgrade writes the record before any directory changes.</summary>
+    private async Task<(LevelRecord Record, ulong Revision)> ReadAsync(ReadConsistency consistency, CancellationToken cancellationToken)
+    {
+        var founded = link.FindNode() is not { } node ? FeatureLevel.First
+            : consistency == ReadConsistency.Stale ? Math.Max(node.Runtime.FeatureLevel, node.Runtime.Meta.FeatureLevel)
+            : node.Directory.Level;
+        return await catalogue.ReadAsync(Key, LevelRecord.Read, consistency, cancellationToken).ConfigureAwait(false) is { } entry
             ? (entry.Record, entry.Revision)
-            : (First, 0);
+            : (new LevelRecord(founded, []), 0);
+    }
 
     private string? ObstacleOf(Member member, int level)
     {

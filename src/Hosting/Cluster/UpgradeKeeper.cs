@@ -4,7 +4,6 @@ using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Node;
-using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Cluster;
 
@@ -12,44 +11,16 @@ namespace RaftKv.Hosting.Cluster;
 /// Records the cluster's feature level on this node. Raises the level automatically, unless
 /// <see cref="RaftKvOptions.ManualUpgrade"/> is set.
 /// </summary>
-internal sealed class UpgradeKeeper(ClusterUpgrade upgrade, OpenNode node, LevelGate gate, ClientClock clock, ILogger logger) : IKeeper
+internal sealed class UpgradeKeeper(ClusterUpgrade upgrade, OpenNode node, ILogger logger) : IKeeper
 {
-    /// <summary>Nanoseconds for which the first writes of a new cluster wait for its level: while a founder is missing, and at most.</summary>
-    private const long WaitForFounders = 2_000_000_000, LongestWait = 20_000_000_000;
-
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(5);
-
     private readonly NodeRuntime _runtime = node.Runtime;
     private bool _isSettled;
-    private long? _firstRunAt;
 
-    public bool IsDue(KeeperRound round) =>
-        node.Own.Current.IsFinal && (round.HasCatalogueChanged || !_isSettled || _runtime.IsAwaitingFirstLevel || ShouldRaise(round.IsLeader));
+    public bool IsDue(KeeperRound round) => node.Own.Current.IsFinal && (round.HasCatalogueChanged || !_isSettled || ShouldRaise(round));
 
     public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
-        _firstRunAt ??= round.Now;
-        EndWaitIfOver();
-        await TakeStepAsync(round.IsLeader, cancellationToken).ConfigureAwait(false);
-        // Writes wait, so the steps do not wait for further rounds.
-        for (EndWaitIfOver(); _runtime.IsAwaitingFirstLevel; EndWaitIfOver())
-        {
-            await clock.DelayAsync(PollInterval, cancellationToken).ConfigureAwait(false);
-            await TakeStepAsync(_runtime.Meta.Leader == node.Directory.Identity.Number, cancellationToken).ConfigureAwait(false);
-        }
-    }
-
-    /// <summary>Releases the first writes of a new cluster when it has its level, or does not get it soon.</summary>
-    private void EndWaitIfOver()
-    {
-        var limit = _runtime.Members.Members.All(m => _runtime.IsConnected(m.Number)) ? LongestWait : WaitForFounders;
-        if (_runtime.FeatureLevel > FeatureLevel.First || gate.IsBlocked(FeatureLevel.Current) || _runtime.Now - _firstRunAt > limit)
-            _runtime.IsAwaitingFirstLevel = false;
-    }
-
-    private async Task TakeStepAsync(bool isLeader, CancellationToken cancellationToken)
-    {
-        if (ShouldRaise(isLeader))
+        if (ShouldRaise(round))
             await TryRaiseAsync(cancellationToken).ConfigureAwait(false);
         var record = await upgrade.ReadLocalAsync(cancellationToken).ConfigureAwait(false);
         if (record.Level > FeatureLevel.Current)
@@ -72,7 +43,7 @@ internal sealed class UpgradeKeeper(ClusterUpgrade upgrade, OpenNode node, Level
         _runtime.SetFeatureLevel(_isSettled ? record.Level : _runtime.Meta.FeatureLevel);
     }
 
-    private bool ShouldRaise(bool isLeader) => isLeader && node.Directory.Level < FeatureLevel.Current && upgrade.CanBegin();
+    private bool ShouldRaise(KeeperRound round) => round.IsLeader && node.Directory.Level < FeatureLevel.Current && upgrade.CanBegin();
 
     private void Record(int level)
     {

@@ -57,7 +57,6 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     {
         _node = node;
         Open = open;
-        Runtime.IsAwaitingFirstLevel = !node.Options.ManualUpgrade;
         _loggers = loggers;
         _logger = NodeLog.Create(loggers);
         _firstReady = firstReady.Task;
@@ -270,7 +269,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             absences,
             new PlacementKeeper(_node.Groups, _membership, absences, Open, options.ReplaceLostNodesAfter, _logger),
             new LoadKeeper(_node.Groups, Runtime, Number),
-            new UpgradeKeeper(_node.Members.Upgrade, Open, _node.DefaultClient.Level!, _node.Clock, _logger),
+            new UpgradeKeeper(_node.Members.Upgrade, Open, _logger),
             new FailoverKeeper(Failovers, Runtime),
             new CommandsKeeper(options.Commands, _node.Commands, Open, _node.Catalogue),
             new DamagedStores(Open, _node.Files, _logger),

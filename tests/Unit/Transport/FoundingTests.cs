@@ -84,6 +84,19 @@ public sealed class FoundingTests
         static HandshakeRules RulesOf(OwnIdentity own) => new(own, new TestNode.MemoryRegistry(), new PeerVersions(), TestNode.NewStart(new()));
     }
 
+    [Theory]
+    [InlineData(5, 6, 5)]
+    [InlineData(6, 5, 5)]
+    [InlineData(5, 4, 0)]
+    [InlineData(0, 5, 0)]
+    public void A_cluster_is_founded_at_a_level_only_if_all_founders_offer_and_record_it(int own, int other, int founded)
+    {
+        var one = new OwnIdentity(Peer(1), (_, _) => { }) { OfferedLevel = own };
+        one.OnPeerAgreed(Peer(2), [], other);
+        Assert.True(one.OnPeerAgreed(Peer(3), [], 6));
+        Assert.Equal(founded, one.FoundingLevel);
+    }
+
     /// <summary>Two deciding nodes could have met different data directories of a third one.</summary>
     [Fact]
     public void Only_founder_1_decides_and_the_others_adopt_its_decision()

@@ -182,9 +182,9 @@ public sealed class DataDirectory : IDisposable
     /// <exception cref="IOException">The disk failed.</exception>
     public StartRegistry BeginStart(ulong number) => _starts = StartRegistry.Begin(_files, Path.Combine(FullPath, StartRegistry.Format.Name), number);
 
-    /// <summary>Makes the identity of the node final; durable on return.</summary>
+    /// <summary>Makes the identity of the node final, with at least a feature level; durable on return.</summary>
     /// <exception cref="IOException">The disk failed: the identity may be final or not.</exception>
-    public void MakeFinal(NodeIdentity identity)
+    public void MakeFinal(NodeIdentity identity, int level = FeatureLevel.First)
     {
         Invariant.That(
             IsNew && identity.IsFinal
@@ -192,8 +192,10 @@ public sealed class DataDirectory : IDisposable
             $"data directory {FullPath} of {Identity.DisplayName} cannot become that of {identity.DisplayName}");
         // The members are saved first: without its peers' numbers the node could not start again.
         Members.Save();
-        AtomicFile.Replace(_files, Path.Combine(FullPath, IdentityFile.Name), IdentityFile.Encode(identity, Stores, Level));
+        level = Math.Max(level, Level);
+        AtomicFile.Replace(_files, Path.Combine(FullPath, IdentityFile.Name), IdentityFile.Encode(identity, Stores, level));
         Identity = identity;
+        _level = level;
     }
 
     /// <summary>Records another number of stores; durable on return. The caller has filled them.</summary>

@@ -44,7 +44,6 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
     private volatile Membership _members;
     private volatile int _featureLevel;
     private volatile bool _isRefusing;
-    private volatile bool _isAwaitingFirstLevel;
 
     /// <summary>Recovers all groups from log and stores. Nothing runs before <see cref="Start"/>.</summary>
     /// <param name="clocks">The clocks of the previous run.</param>
@@ -319,21 +318,6 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
         Versions.NotifyChanged();
         foreach (var shard in _shards)
             shard.Inbox.Post(shard.Context.Replicas.ScheduleAll);
-    }
-
-    /// <summary>True while new groups hold their first writes back, because the cluster is about to get its feature level.</summary>
-    internal bool IsAwaitingFirstLevel
-    {
-        get => _isAwaitingFirstLevel;
-        set
-        {
-            var isEnding = _isAwaitingFirstLevel && !value;
-            _isAwaitingFirstLevel = value;
-            if (!isEnding)
-                return;
-            foreach (var shard in _shards)
-                shard.Inbox.Post(shard.Context.Replicas.ScheduleAll);
-        }
     }
 
     /// <summary>Sets whether the node is warming up. Balancing gives it no leadership meanwhile.</summary>

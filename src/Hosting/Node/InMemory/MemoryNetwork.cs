@@ -128,7 +128,7 @@ internal sealed class MemoryNetwork
             return true;
         }
 
-        var isFinal = here.Own.OnPeerAgreed(met.Other, met.Incarnations) && !met.Self.IsFinal;
-        return (there.Own.OnPeerAgreed(accepted.Other, accepted.Incarnations) && !accepted.Self.IsFinal) || isFinal;
+        var isFinal = here.Own.OnPeerAgreed(met.Other, met.Incarnations, met.FoundingLevel) && !met.Self.IsFinal;
+        return (there.Own.OnPeerAgreed(accepted.Other, accepted.Incarnations, accepted.FoundingLevel) && !accepted.Self.IsFinal) || isFinal;
     }
 }

@@ -237,23 +237,30 @@ internal static class NodeStarter
             opened.Push(writer);
             var registry = PeerRegistry.Open(files, directory.PeersPath);
             var start = environment.RandomNumber();
-            var own = new OwnIdentity(directory.Identity, (final, founders) =>
-            {
-                // Do this first: a final node that does not know a founder would accept that founder with an empty data directory.
-                registry.RememberFounders(founders);
-                directory.MakeFinal(final);
-            })
-            {
-                RandomNumber = start,
-            };
             var versions = new PeerVersions
             {
                 ClusterLevel = directory.Level, IsUpgradeManual = options.ManualUpgrade, Encryption = options.Encryption,
             };
+            NodeRuntime runtime = null!;
+            OwnIdentity own = null!;
+            own = new OwnIdentity(directory.Identity, (final, founders) =>
+            {
+                // Do this first: a final node that does not know a founder would accept that founder with an empty data directory.
+                registry.RememberFounders(founders);
+                directory.MakeFinal(final, own.FoundingLevel);
+                versions.ClusterLevel = directory.Level;
+                runtime.SetFeatureLevel(own.FoundingLevel);
+                if (own.FoundingLevel > 0)
+                    NodeLog.LevelRaised(NodeLog.Create(loggers), own.FoundingLevel);
+            })
+            {
+                RandomNumber = start,
+                OfferedLevel = versions.IsUpgradeManual ? 0 : versions.Level,
+            };
             var starts = directory.BeginStart(start);
             foreach (var store in stores.OfType<FasterStateStore>())
                 store.DirectoryLevel = () => directory.Level;
-            var runtime = new NodeRuntime(
+            runtime = new NodeRuntime(
                 environment.Adjust(Configuration(options, directory, environment.RandomNumber()) with
                 {
                     Memory = new NodeMemory(CreateBudget(options, files, directory, stores, NodeLog.Create(loggers))),

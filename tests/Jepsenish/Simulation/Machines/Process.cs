@@ -68,6 +68,7 @@ internal sealed class Process : IProcess
                 ClusterName = cluster.Name,
                 MasterKey = masterKey,
                 AllowUnencrypted = true,
+                ManualUpgrade = options.UpgradedAt > 0,
                 Groups = options.Groups,
                 Shards = options.ChangesShards && machine.Starts > 1 ? random.Pick([1, 2, 3]) : options.Shards,
                 ElectionTimeout = TimeSpan.FromMicroseconds(options.ElectionTimeout / SimulatedTime.Microsecond),

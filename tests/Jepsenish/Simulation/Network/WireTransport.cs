@@ -211,7 +211,7 @@ internal sealed class WireTransport(Wire wire, Process process, SeededRandom ran
     public void Hold(WireEnd end)
     {
         process.Cluster.Story.Tell(process.Machine, $"agrees with n{end.Peer}");
-        if (end.Meeting.Self.IsFinal || !Rules.Own.OnPeerAgreed(end.Meeting.Other, end.Meeting.Incarnations))
+        if (end.Meeting.Self.IsFinal || !Rules.Own.OnPeerAgreed(end.Meeting.Other, end.Meeting.Incarnations, end.Meeting.FoundingLevel))
             return;
         process.Cluster.Story.Tell(process.Machine, "its identity is final");
         foreach (var held in _ends.Where(e => e.IsReady && !e.Meeting.Self.IsFinal).ToList())

@@ -1,6 +1,8 @@
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Watches;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
@@ -19,8 +21,9 @@ public sealed class RebuiltClusterTests
     {
         await using var site = await Installation.StartAsync("shop");
         var client = site.Connect(isTokenLost ? await site.Node.Tenants.CreateTokenAsync("shop") : null);
-        await client.Tenant.PutAsync("k", "");
+        var held = await client.Tenant.LockAsync("job", new() { TimeToLive = TimeSpan.FromHours(1) });
         await site.UndergoAsync(Reuse.Recovery);
+        await NodeWaits.UntilAsync(() => held.Lost.IsCancellationRequested);
 
         var refusal = await Assert.ThrowsAsync<UnavailableException>(() => client.Tenant.PutAsync("k", "").AsTask());
         var health = await new ClientHealthCheck(client, []).CheckHealthAsync(new());
@@ -50,17 +53,36 @@ public sealed class RebuiltClusterTests
         }
     }
 
+    /// <summary>Two founders become final, and stop before the first log entry. The third one never runs.</summary>
     [Fact]
-    public async Task A_new_cluster_accepts_writes_although_a_founder_has_left_before_the_first_level()
+    public async Task A_disturbed_founding_still_begins_at_the_date()
     {
-        var isManual = true;
-        await using var cluster = new TestCluster(3, o => o.ManualUpgrade = isManual);
-        await cluster.StartAllAsync();
-        await Task.WhenAll(cluster.Nodes.Select(node => node!.FirstReady));
-        await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StopAsync));
-        isManual = false;
+        await using var cluster = new TestCluster(3);
+        var second = (await cluster.StartAsync(1)).Running.Open.Own.Current;
+        await cluster.StopAsync(1);
+        var first = (await cluster.StartAsync(0)).Running.Open.Own;
+        first.OnPeerAgreed(second, [], FeatureLevel.Current);
+        Assert.True(first.OnPeerAgreed(new(second.Cluster, 3, "n3", 3) { IsFinal = false }, [], FeatureLevel.Current));
+        await cluster.StopAsync(0);
+        var adopting = (await cluster.StartAsync(1)).Running.Open.Own;
+        Assert.True(adopting.OnPeerAgreed(first.Current, [first.Current.Incarnation, second.Incarnation, 3], first.FoundingLevel));
+        await cluster.StopAsync(1);
+
         await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1));
-        Assert.True((await cluster[0].DefaultTenant.PutAsync("k", "", new() { Timeout = TimeSpan.FromSeconds(18) })).Written);
+        Assert.True((await cluster[0].DefaultTenant.PutAsync("k", "")).Revision > 1UL << 50);
+        Assert.Equal(FeatureLevel.Current, await cluster[1].Members.UpgradeAsync());
+    }
+
+    [Fact]
+    public async Task A_cluster_that_counts_from_1_refuses_a_later_position_and_names_a_valid_one()
+    {
+        await using var site = await Installation.StartAsync("default");
+        var position = (await site.Tenant.WatchAsync().FirstAsync()).Position;
+        await using var next = await MemoryCluster.StartAsync(1, o => o.ManualUpgrade = true);
+        await next.Tenant.PutAsync("k", "");
+        await ReadChangeAsync((await Assert.ThrowsAsync<HistoryCompactedException>(() => ReadChangeAsync(position))).FirstAvailable);
+
+        Task ReadChangeAsync(string from) => next.Tenant.WatchAsync("", new() { From = from }).FirstAsync(b => b.Changes.Count > 0).AsTask();
     }
 
     [Fact]
@@ -81,9 +103,8 @@ public sealed class RebuiltClusterTests
     {
         await using var cluster = new TestCluster(2, o => o.ManualUpgrade = o.NodeName == "n2");
         await cluster.StartAllAsync();
-        // A write shows the wait only if the first node leads. After 20 s the wait ends in any case.
-        Assert.True(SpinWait.SpinUntil(() => !cluster[0].Runtime.IsAwaitingFirstLevel, TimeSpan.FromSeconds(18)));
         Assert.True((await cluster[0].DefaultTenant.PutAsync("k", "")).Written);
+        Assert.All(cluster.Nodes, node => Assert.Equal(FeatureLevel.First, node!.Running.Open.Directory.Level));
     }
 
     [Fact]
