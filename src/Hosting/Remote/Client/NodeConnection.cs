@@ -147,6 +147,6 @@ internal sealed class NodeConnection(NodeConnections all, IFrameChannel channel,
                 all.Times.Set(report.Group, report.Time);
         }
 
-        all.OnChanged();
+        all.OnStatus();
     }
 }

@@ -32,7 +32,7 @@ internal sealed partial class NodeConnections(INodeDialler dialler, Func<ClientH
     public bool IsConnected => _targets.Exists(static t => t.Connection is { IsReady: true });
 
     /// <summary>True if all addresses have failed, and another cluster has taken one of them.</summary>
-    public bool IsClusterReplaced => HaveAllFailed && _targets.Exists(static t => t.Problem == PortRefusal.OtherCluster);
+    public bool IsClusterReplaced => HaveAllFailed && _targets.Exists(static t => t is { Problem: PortRefusal.OtherCluster, IsWrong: false });
 
     /// <summary>The reason why a request need not wait for a node: the cluster is replaced, or refuses the token. Otherwise null.</summary>
     public string? Denial => !HaveAllFailed ? null
@@ -87,10 +87,18 @@ internal sealed partial class NodeConnections(INodeDialler dialler, Func<ClientH
 
         var target = _targets.Find(t => t.Connection == connection)!;
         target.Problem = null;
+        target.IsWrong = false;
         target.PauseTicks = 1;
         context.ReportedLimits = limits;
         LogConnected(context.Logger, target.Address);
         return true;
+    }
+
+    /// <summary>Called when a node of the client's own cluster has reported its groups.</summary>
+    public void OnStatus()
+    {
+        _targets.ForEach(static t => t.IsWrong |= t.Problem == PortRefusal.OtherCluster);
+        OnChanged();
     }
 
     public void OnEnded(NodeConnection connection) => OnFailed(_targets.Find(t => t.Connection == connection)!, connection.EndReason!);
@@ -162,6 +170,9 @@ internal sealed partial class NodeConnections(INodeDialler dialler, Func<ClientH
 
         /// <summary>The latest failure; null before the first one, and while connected.</summary>
         public string? Problem { get; set; }
+
+        /// <summary>True if another cluster has answered here while the client's own one ran, so it is no successor.</summary>
+        public bool IsWrong { get; set; }
 
         public string? Shown => Problem?.Replace(PortRefusal.Denied, "", StringComparison.Ordinal).TrimEnd('.');
 

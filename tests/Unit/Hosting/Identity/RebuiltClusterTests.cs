@@ -117,5 +117,14 @@ public sealed class RebuiltClusterTests
             () => client.Executor.Describe() is (true, _, var nodes) && nodes.Contains(PortRefusal.OtherCluster, StringComparison.Ordinal),
             TimeSpan.FromMinutes(1)));
         Assert.Equal(HealthStatus.Healthy, (await new ClientHealthCheck(client, []).CheckHealthAsync(new())).Status);
+
+        // The restart makes the client hear from its own cluster after the other one.
+        await one.Nodes[0].KillAsync();
+        await NodeWaits.UntilAsync(() => !client.IsConnected);
+        await one.Nodes[0].RestartAsync();
+        await NodeWaits.UntilAsync(() => client.IsConnected);
+        await one.Nodes[0].KillAsync();
+        await NodeWaits.UntilAsync(() => !client.IsConnected);
+        Assert.False(client.Executor.Describe().IsReplaced);
     }
 }
