@@ -13,8 +13,12 @@ namespace RaftKv.Hosting.Cluster;
 /// </summary>
 internal sealed class UpgradeKeeper(ClusterUpgrade upgrade, OpenNode node, ILogger logger) : IKeeper
 {
+    /// <summary>Nanoseconds in which all running members record a level.</summary>
+    private const long StallTime = 2_000_000_000;
+
     private readonly NodeRuntime _runtime = node.Runtime;
     private bool _isSettled;
+    private long? _awaitsSince;
 
     public bool IsDue(KeeperRound round) => node.Own.Current.IsFinal && (round.HasCatalogueChanged || !_isSettled || ShouldRaise(round));
 
@@ -39,6 +43,9 @@ internal sealed class UpgradeKeeper(ClusterUpgrade upgrade, OpenNode node, ILogg
         if (record.Awaits.Contains(node.Directory.Identity.Number))
             await upgrade.ConfirmAsync(cancellationToken).ConfigureAwait(false);
         _isSettled = upgrade.IsRecordedByAll(record);
+        _awaitsSince = _isSettled ? null : _awaitsSince ?? round.Now;
+        if (round.Now - _awaitsSince > StallTime && !_runtime.HasUpgradeStalled)
+            _runtime.OnUpgradeStalled();
         // A node that restarts in the middle of an upgrade keeps the previous level, which its replica of the meta group has.
         _runtime.SetFeatureLevel(_isSettled ? record.Level : _runtime.Meta.FeatureLevel);
     }

@@ -5,7 +5,7 @@ namespace RaftKv.Hosting.Node;
 
 /// <summary>
 /// Feature level of the cluster in the meta group's catalogue: key <c>feature-level</c>, as JSON. Missing while the
-/// cluster has the level of the first released version.
+/// cluster has the level of its founding.
 /// </summary>
 /// <remarks>
 /// Invariant: groups are raised to the level only after <paramref name="Awaits"/> is empty, so the data directories of

@@ -66,6 +66,19 @@ public sealed class ClusterUpgradeTests
     }
 
     [Fact]
+    public async Task An_unused_group_accepts_writes_while_an_upgrade_awaits_a_dead_node()
+    {
+        await using var cluster = new TestCluster(3, options => options.ManualUpgrade = true);
+        await cluster.StartAllAsync();
+        await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WaitAsync(Patience);
+        await cluster.StopAsync(2);
+        await new Tenant(cluster[0].Runtime, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, Patience)
+            .PutAsync("feature-level"u8.ToArray(), new LevelRecord(FeatureLevel.Current, [3]).Write());
+        Assert.True(SpinWait.SpinUntil(() => cluster.Nodes[..2].All(n => n!.Runtime.Versions.ClusterLevel == FeatureLevel.Current), Patience));
+        Assert.True((await cluster[0].DefaultTenant.PutAsync("k", "1")).Written);
+    }
+
+    [Fact]
     public async Task One_node_with_manual_upgrade_prevents_an_automatic_upgrade()
     {
         await using var cluster = new TestCluster(3, options => options.ManualUpgrade = options.NodeName == "n1");

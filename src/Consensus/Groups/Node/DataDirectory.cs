@@ -190,9 +190,9 @@ public sealed class DataDirectory : IDisposable
             IsNew && identity.IsFinal
                 && (identity.Number, identity.Name, identity.Incarnation) == (Identity.Number, Identity.Name, Identity.Incarnation),
             $"data directory {FullPath} of {Identity.DisplayName} cannot become that of {identity.DisplayName}");
+        level = Math.Max(level, Level);
         // The members are saved first: without its peers' numbers the node could not start again.
         Members.Save();
-        level = Math.Max(level, Level);
         AtomicFile.Replace(_files, Path.Combine(FullPath, IdentityFile.Name), IdentityFile.Encode(identity, Stores, level));
         Identity = identity;
         _level = level;

@@ -44,6 +44,7 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
     private volatile Membership _members;
     private volatile int _featureLevel;
     private volatile bool _isRefusing;
+    private volatile bool _hasUpgradeStalled;
 
     /// <summary>Recovers all groups from log and stores. Nothing runs before <see cref="Start"/>.</summary>
     /// <param name="clocks">The clocks of the previous run.</param>
@@ -316,6 +317,16 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
             return;
         _featureLevel = level;
         Versions.NotifyChanged();
+        foreach (var shard in _shards)
+            shard.Inbox.Post(shard.Context.Replicas.ScheduleAll);
+    }
+
+    /// <summary>True once an upgrade has waited long for a member. Unused groups then accept writes without the level.</summary>
+    internal bool HasUpgradeStalled => _hasUpgradeStalled;
+
+    internal void OnUpgradeStalled()
+    {
+        _hasUpgradeStalled = true;
         foreach (var shard in _shards)
             shard.Inbox.Post(shard.Context.Replicas.ScheduleAll);
     }

@@ -34,7 +34,8 @@ internal sealed class ShardHost(NodeRuntime runtime, ulong self, WalWriter write
 
     public int FeatureLevel => runtime.FeatureLevel;
 
-    public bool IsLevelExpected => Math.Max(runtime.Versions.ClusterLevel, FeatureLevel) > Engine.State.FeatureLevel.First;
+    public bool IsLevelExpected =>
+        Math.Max(runtime.HasUpgradeStalled ? 0 : runtime.Versions.ClusterLevel, FeatureLevel) > Engine.State.FeatureLevel.First;
 
     public bool IsRealTime { get; } = driver is ThreadedDriver;
 

@@ -255,7 +255,7 @@ internal static class NodeStarter
             })
             {
                 RandomNumber = start,
-                OfferedLevel = versions.IsUpgradeManual ? 0 : versions.Level,
+                OfferedLevel = versions.IsUpgradeManual || environment.FoundsAtFirstLevel ? 0 : versions.Level,
             };
             var starts = directory.BeginStart(start);
             foreach (var store in stores.OfType<FasterStateStore>())
