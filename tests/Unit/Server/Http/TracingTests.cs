@@ -31,7 +31,7 @@ public sealed class TracingTests
     {
         await using var cluster = new TestCluster(3);
         await cluster.StartAllAsync();
-        Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => n!.Runtime.FeatureLevel == FeatureLevel.Current), Patience));
+        Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => n!.Runtime.Views.All(v => v.FeatureLevel == FeatureLevel.Current)), Patience));
         var group = cluster[0].DefaultTenant.Client.RouteOf("secret"u8).Group;
         var follower = cluster.Nodes.First(n => n!.Runtime.Views[(int)group] is { HasReplica: true, Leader: not 0 } view
             && view.Leader != (ulong)n.Options.Members.ToList().FindIndex(m => m.Name == n.Name) + 1)!;
