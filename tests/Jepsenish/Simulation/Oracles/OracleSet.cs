@@ -91,6 +91,9 @@ internal sealed class OracleSet(Cluster cluster)
                 throw new SimulationViolationException(
                     $"recovery: node {process.Machine.Number} comes back to group {replica.Group} as replica "
                     + $"{core.Self:x}, and was {disk.Replica:x}");
+            // An installed snapshot that contradicts the log replaces all of it (Raft paper, section 7), also before the log has recorded that.
+            if (disk.TermAt(replica.Machine.Applied.Index) is not 0 and var logged && logged != replica.Machine.Applied.Term)
+                continue;
             for (var index = Math.Max(disk.StartIndex, core.FirstIndex); index <= disk.LastIndex; index++)
             {
                 if (core.TermOf(index) != disk.TermAt(index) && index > disk.StartIndex && index >= core.FirstIndex && core.Term == disk.Term)
