@@ -3,6 +3,7 @@ using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Transport;
+using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Wal.Log;
 using RaftKv.Engine.Wal.Write;
@@ -35,7 +36,7 @@ internal sealed class ShardHost(NodeRuntime runtime, ulong self, WalWriter write
     public int FeatureLevel => runtime.FeatureLevel;
 
     public bool IsLevelExpected =>
-        Math.Max(runtime.HasUpgradeStalled ? 0 : runtime.Versions.ClusterLevel, FeatureLevel) > Engine.State.FeatureLevel.First;
+        Math.Max(runtime.HasUpgradeStalled ? 0 : runtime.Versions.ClusterLevel, FeatureLevel) >= SetFeatureLevelCommand.DatedLevel;
 
     public bool IsRealTime { get; } = driver is ThreadedDriver;
 

@@ -24,7 +24,7 @@ internal interface IShardHost
     /// </summary>
     int FeatureLevel => Engine.State.FeatureLevel.First;
 
-    /// <summary>True if a new group is about to get a feature level above the first. From any thread.</summary>
+    /// <summary>True if a new group is about to get a feature level at which its revisions begin at the date. From any thread.</summary>
     bool IsLevelExpected => false;
 
     /// <summary>Returns the highest feature level that the program of another node knows. From any thread.</summary>
