@@ -74,6 +74,8 @@ internal sealed class MemberAdmission(MemberRecords records, MemberRemoval remov
             throw new MembershipException("it is not the member that is known by its number");
         if (ask.Skip is { } skip)
             return new JoinAnswer(RefusesSkip: !SkipCheck.IsAllowedBy(runtime, skip));
+        if (ask.IsStopping)
+            return new JoinAnswer(IsFinishingJobs: Node.IsFinishingJobs);
         if (ask.Removes == identity.Number)
             return new JoinAnswer(DrainMs: removal.OnAnnounced());
         var record = await records.ReadLocalAsync(cancellationToken).ConfigureAwait(false) ?? MembersRecord.Of(runtime.Members);

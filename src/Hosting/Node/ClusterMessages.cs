@@ -21,6 +21,7 @@ namespace RaftKv.Hosting.Node;
 /// <param name="Removes">Number of the receiver, if the asking member is about to remove it; otherwise 0.</param>
 /// <param name="Remembered">The asking member's knowledge of the receiver; null if it does not know who answers at the address.</param>
 /// <param name="Skip">The entry that the asking member is about to skip; otherwise null.</param>
+/// <param name="IsStopping">True if the asking member is about to stop.</param>
 internal sealed record JoinRequest(
     string Name,
     string Address,
@@ -36,7 +37,8 @@ internal sealed record JoinRequest(
     DataEncryption Encryption = DataEncryption.Unchecked,
     ulong Removes = 0,
     PeerMemory? Remembered = null,
-    GroupEntry? Skip = null)
+    GroupEntry? Skip = null,
+    bool IsStopping = false)
 {
     /// <summary>Returns the request of a <see cref="ClusterSearch"/>. Earlier versions refuse its empty name, and change nothing.</summary>
     public static JoinRequest ForSearch(Candidate self, ulong incarnation) => new("", "", Candidate: self, Incarnation: incarnation);
@@ -53,9 +55,9 @@ internal sealed record Candidate(string Name, string Address, bool CanFound = fa
 /// <c>IsFinal</c> is true if the refusal cannot end without an operator. Earlier versions never set it, so they are asked again.
 /// Three fields answer a search. <c>Candidate</c> is the answering node if it has no cluster. <c>IsFounder</c> is true if the
 /// cluster was created with the data directory of the asking node. <c>HasNoLeader</c> is true if the cluster can admit no node now.
-/// Four fields answer a member. <c>Sender</c> is the answering node with its present address. <c>DrainMs</c> is the time for which it still
+/// Five fields answer a member. <c>Sender</c> is the answering node with its present address. <c>DrainMs</c> is the time for which it still
 /// wants to serve its clients before its removal. <c>Remembered</c> is its knowledge of the asking member. <c>RefusesSkip</c> is true if its
-/// replica has not halted at the entry.
+/// replica has not halted at the entry. <c>IsFinishingJobs</c> asks a stopping member to stay.
 /// </remarks>
 internal sealed record JoinAnswer(
     string? Refusal = null,
@@ -72,7 +74,8 @@ internal sealed record JoinAnswer(
     Member? Sender = null,
     long DrainMs = 0,
     PeerMemory? Remembered = null,
-    bool RefusesSkip = false);
+    bool RefusesSkip = false,
+    bool IsFinishingJobs = false);
 
 /// <summary>An entry in the log of a group.</summary>
 internal sealed record GroupEntry(uint Group, ulong Index);

@@ -1,3 +1,4 @@
+using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Jobs;
 using RaftKv.Hosting.Node;
 using Microsoft.Extensions.Hosting;
@@ -16,6 +17,8 @@ internal sealed partial class RaftKvHostedService(
 {
     private bool _knowsLifecycle;
 
+    private OpenNode? Open => node.Lifecycle.HasStarted ? node.Lifecycle.Running.Open : null;
+
     public Task StartingAsync(CancellationToken cancellationToken)
     {
         _knowsLifecycle = true;
@@ -28,14 +31,27 @@ internal sealed partial class RaftKvHostedService(
     public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
     /// <summary>Transfers the leaderships while the application still serves requests, which go to the new leaders.</summary>
-    public Task StoppingAsync(CancellationToken cancellationToken) =>
-        Task.WhenAll(grace.WaitAsync(cancellationToken), node.Lifecycle.DrainAsync(cancellationToken));
+    public Task StoppingAsync(CancellationToken cancellationToken)
+    {
+        var jobs = grace.WaitAsync(cancellationToken);
+        Open?.IsFinishingJobs = !jobs.IsCompleted;
+        return Task.WhenAll(jobs, node.Lifecycle.DrainAsync(cancellationToken));
+    }
 
     /// <inheritdoc cref="StartAsync"/>
     public Task StopAsync(CancellationToken cancellationToken) => _knowsLifecycle ? Task.CompletedTask : node.StopAsync(cancellationToken);
 
-    public async Task StoppedAsync(CancellationToken cancellationToken) =>
-        await node.StopAsync(await grace.FinishAsync(cancellationToken).ConfigureAwait(false)).ConfigureAwait(false);
+    public async Task StoppedAsync(CancellationToken cancellationToken)
+    {
+        var rest = await grace.FinishAsync(cancellationToken).ConfigureAwait(false);
+        if (Open is { } open)
+        {
+            open.IsFinishingJobs = false;
+            rest = await grace.StayAsync(stay => StoppingPeers.WaitAsync(open, node.Options.ElectionTimeout, stay), rest).ConfigureAwait(false);
+        }
+
+        await node.StopAsync(rest).ConfigureAwait(false);
+    }
 
     private async Task BeginAsync(CancellationToken cancellationToken)
     {

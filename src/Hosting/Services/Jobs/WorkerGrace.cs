@@ -23,6 +23,9 @@ internal sealed class WorkerGrace : IHostedLifecycleService, IDisposable
     /// <summary>Time for the rest of a stop whose own token has fired within the grace time.</summary>
     private static readonly TimeSpan Overtime = TimeSpan.FromSeconds(2);
 
+    /// <summary>Time from the beginning of a stop in which another instance ends its grace time and returns its messages.</summary>
+    private static readonly TimeSpan LongestStay = TimeSpan.FromSeconds(8);
+
     private static readonly ServiceDescriptor Descriptor = ServiceDescriptor.Singleton<IHostedService, WorkerGrace>(
         static services => services.GetRequiredService<WorkerGrace>());
 
@@ -31,6 +34,7 @@ internal sealed class WorkerGrace : IHostedLifecycleService, IDisposable
     private readonly TimeSpan _shutdownTimeout;
     private readonly CancellationSignal _resume, _overtime;
     private Task _idle = Task.CompletedTask;
+    private long _beganAt;
 
     // The result is true if the token of the stop has ended the grace time.
     private Task<bool>? _grace;
@@ -65,6 +69,21 @@ internal sealed class WorkerGrace : IHostedLifecycleService, IDisposable
         if (Volatile.Read(ref _grace) is not { } grace || !await grace.ConfigureAwait(false))
             return stop;
         await _idle.WaitAsync(_overtime.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return _overtime.Token;
+    }
+
+    /// <summary>Waits for the jobs of other instances, within the time of this stop. Returns the token for the rest of it.</summary>
+    public async Task<CancellationToken> StayAsync(Func<CancellationToken, Task> awaitOthers, CancellationToken stop)
+    {
+        var left = TimeSpan.FromTicks(Math.Min(LongestStay.Ticks, _shutdownTimeout.Ticks / 3 * 2)) - _context.Clock.GetElapsedTime(_beganAt);
+        if (left <= TimeSpan.Zero || stop.IsCancellationRequested || stop == _overtime.Token)
+            return stop;
+        using var timer = new CancellationTokenSource(left, _context.Clock);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(timer.Token, stop);
+        await awaitOthers(either.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!stop.IsCancellationRequested)
+            return stop;
+        _overtime.CancelAfter(Overtime);
         return _overtime.Token;
     }
 
@@ -112,6 +131,7 @@ internal sealed class WorkerGrace : IHostedLifecycleService, IDisposable
 
     private async Task<bool> RunAsync(CancellationToken stop)
     {
+        _beganAt = _context.Clock.GetTimestamp();
         if (stop.IsCancellationRequested)
             return false;
         var workers = NodeQueues.Of(_context).Workers;
