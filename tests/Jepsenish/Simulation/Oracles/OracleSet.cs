@@ -92,7 +92,8 @@ internal sealed class OracleSet(Cluster cluster)
                     $"recovery: node {process.Machine.Number} comes back to group {replica.Group} as replica "
                     + $"{core.Self:x}, and was {disk.Replica:x}");
             // An installed snapshot that contradicts the log replaces all of it (Raft paper, section 7), also before the log has recorded that.
-            if (disk.TermAt(replica.Machine.Applied.Index) is not 0 and var logged && logged != replica.Machine.Applied.Term)
+            if (disk.TermAt(replica.Machine.Applied.Index) is not 0 and var logged && logged != replica.Machine.Applied.Term
+                && core.LastIndex == replica.Machine.Applied.Index)
                 continue;
             for (var index = Math.Max(disk.StartIndex, core.FirstIndex); index <= disk.LastIndex; index++)
             {
