@@ -21,6 +21,8 @@ internal sealed class WorkerGate
     /// <summary>Is completed while the gate is open.</summary>
     public Task Opened => Volatile.Read(ref _opened)?.Task ?? Task.CompletedTask;
 
+    public bool HasWorkers => Volatile.Read(ref _entered) > 0;
+
     /// <summary>Returns false if the gate is closed. <paramref name="closing"/> fires when it closes.</summary>
     public bool TryEnter(out CancellationToken closing)
     {

@@ -22,6 +22,8 @@ internal sealed partial class RaftKvHostedService(
     public Task StartingAsync(CancellationToken cancellationToken)
     {
         _knowsLifecycle = true;
+        // Other services can delay the call of StoppingAsync, and idle instances would leave meanwhile.
+        lifetime.ApplicationStopping.Register(() => Open?.IsFinishingJobs |= grace.HasWorkers);
         return BeginAsync(cancellationToken);
     }
 

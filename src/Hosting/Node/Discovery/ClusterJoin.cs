@@ -99,6 +99,9 @@ internal static class ClusterJoin
         // The answer to a search needs no write, and the other addresses of its round wait for it.
         if (request.Candidate is not null)
             options = options with { JoinTimeout = options.ConnectTimeout + options.HandshakeTimeout };
+        // A silent member must not use up the time of a stop.
+        if (request.IsStopping)
+            options = options with { JoinTimeout = TimeSpan.FromSeconds(3) };
         // The line end makes a RESP server answer with an error instead of waiting for more. JSON ignores it.
         byte[] line = [.. ClusterMessages.Serialize(request), .. "\r\n"u8];
         var bytes = await TcpTransport.RequestJoinAsync(member.ToEndPoint(), line, options, cancellationToken);

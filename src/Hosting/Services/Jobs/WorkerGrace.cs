@@ -45,6 +45,8 @@ internal sealed class WorkerGrace : IHostedLifecycleService, IDisposable
         (_resume, _overtime) = (new(context.Logger, context.Clock), new(context.Logger, context.Clock));
     }
 
+    public bool HasWorkers => NodeQueues.Of(_context).Workers.HasWorkers;
+
     /// <summary>The first service is called last at a stop, so its wait overlaps those of the others.</summary>
     public static void AddTo(IServiceCollection services)
     {
