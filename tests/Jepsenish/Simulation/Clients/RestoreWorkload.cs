@@ -108,8 +108,13 @@ internal sealed class RestoreWorkload(Cluster cluster, CutContent? source) : IWo
         if (Latest is null || !AreGroupsAvailable())
             return;
         var known = Latest.Tenants.Values.SelectMany(t => t.Tenant.Partitions).Select(p => p.Number).ToHashSet();
-        foreach (var replica in cluster.Running.SelectMany(p => p.Replicas))
+        var replicas = cluster.Running.SelectMany(p => p.Replicas).ToList();
+        foreach (var replica in replicas)
         {
+            // A replica that its group has removed gets no further entry.
+            var newest = replicas.Where(r => r.Group == replica.Group).MaxBy(r => r.Machine.Applied.Index)!;
+            if (newest.Core.Configuration.MemberOn(replica.Node) == 0)
+                continue;
             var state = replica.Machine.State;
             if (state.Partitions.FirstOrDefault(n => n > FirstPartition && !known.Contains(n)
                 && state.Count(new Space(n, Keyspace.User)) + state.Count(new Space(n, Keyspace.Elements)) > 0) is var left and not 0)
