@@ -105,7 +105,8 @@ public sealed class ScheduleTests
         var old = await StartAsync(hosts);
         await AdvanceToAsync(hosts, "02T03:00");
         await AssertRunAsync(hosts, "02T02:30");
-        await AdvanceToAsync(hosts, "02T12:00");
+        // A client's time lags by the delay of a node's report, so the full hour could be planned as 11:59.
+        await AdvanceToAsync(hosts, "02T12:10");
         var changed = await StartAsync(hosts, "0 4 * * *");
         await old.StopAsync(hosts.Patience);
         await AssertPlannedAsync(hosts, "02T12:");
