@@ -9,6 +9,12 @@ public readonly record struct EnqueueOptions
     public TimeSpan Delay { get; init => field = Allowed.AtLeast(value, TimeSpan.Zero); }
 
     /// <summary>
+    /// Date of the first attempt, instead of a <see cref="Delay"/>. A restore keeps it. A past date makes the message due at once.
+    /// Needs feature level 5.
+    /// </summary>
+    public DateTimeOffset? DueAt { get; init; }
+
+    /// <summary>
     /// Id of the caller's choice, 1 to 1,024 bytes. While a message with this id waits for its first attempt, no other is added.
     /// </summary>
     public string? Id { get; init; }

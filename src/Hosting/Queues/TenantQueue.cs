@@ -57,6 +57,12 @@ public sealed class TenantQueue<T>
             : AddAsync(_transaction, command, options.Id, cancellationToken);
     }
 
+    /// <summary>Removes the message with this id that waits for its first attempt. Returns false if there is none.</summary>
+    /// <remarks>In a transaction, only a change of this id repeats the transaction. Needs feature level 5.</remarks>
+    /// <param name="id">The <see cref="EnqueueOptions.Id"/> of the message.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public ValueTask<bool> CancelAsync(string id, CancellationToken cancellationToken = default) => throw new NotSupportedException(Name);
+
     /// <summary>Handles messages until the token fires: completes them if the handler returns, repeats them if it throws.</summary>
     /// <remarks>
     /// <para>The handler's token fires with <paramref name="cancellationToken"/> and with <see cref="QueueMessage{T}.Lost"/>. Then the message
