@@ -7,6 +7,19 @@ public readonly record struct ScanOptions
 {
     internal const int DefaultPageSize = 1_000;
     private const int MaxPageSize = 100_000;
+    private const int DefaultPageLimit = 100;
+
+    /// <summary>True to list the greatest key first. Needs feature level 5.</summary>
+    public bool Reverse { get; init; }
+
+    /// <summary>Maximum number of items. Defaults to 0: a scan has no limit, and <c>GetPageAsync</c> returns up to 100.</summary>
+    public int Limit { get; init => field = Allowed.AtLeast(value, 0); }
+
+    /// <summary>
+    /// The <see cref="RangePage{T}.Continuation"/> of the previous page; null or empty for the first page. It may come from an untrusted caller,
+    /// because it never leads outside the range of the call. The call throws an <see cref="ArgumentException"/> if it is malformed.
+    /// </summary>
+    public string? Continuation { get; init; }
 
     /// <summary>True to return keys without their values. Such a scan lists collections too, with their <see cref="Entry.Kind"/>.</summary>
     public bool KeysOnly { get; init; }
@@ -29,6 +42,9 @@ public readonly record struct ScanOptions
         get;
         init => field = Allowed.If(value is >= 0 and <= MaxPageSize, value, $"1 to {MaxPageSize}, or 0 for {DefaultPageSize}");
     }
+
+    /// <summary>Maximum number of items in a <see cref="RangePage{T}"/>. One more is still a valid limit.</summary>
+    internal int PageLimit => Limit == 0 ? DefaultPageLimit : Math.Min(Limit, int.MaxValue - 1);
 
     /// <summary>True if the scan lists the entry. A caller that expects values would take a collection for an empty one.</summary>
     internal bool Includes(KeyEntry entry) => KeysOnly || IncludeCollections || entry.Entry.Kind == KeyKind.Value;

@@ -9,7 +9,7 @@ namespace RaftKv.Hosting;
 /// returns it. Keys have no prefix here, and scans skip collections. Thread-safe.
 /// </summary>
 /// <typeparam name="T">Type of the values.</typeparam>
-public sealed class TenantView<T>
+public sealed partial class TenantView<T>
 {
     private readonly Tenant _tenant;
     private readonly string _prefix;

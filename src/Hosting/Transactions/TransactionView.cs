@@ -4,7 +4,7 @@ namespace RaftKv.Hosting.Transactions;
 /// The keys of a <see cref="TenantView{T}"/> as part of a transaction. Rules and exceptions are those of <see cref="TenantTransaction"/>.
 /// </summary>
 /// <typeparam name="T">Type of the values.</typeparam>
-public sealed class TransactionView<T>
+public sealed partial class TransactionView<T>
 {
     private readonly TenantTransaction _transaction;
     private readonly Func<string, string> _keyOf;
