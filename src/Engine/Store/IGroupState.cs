@@ -237,9 +237,9 @@ public interface IGroupState
 
     /// <summary>
     /// Opens a reader whose first key is that of <see cref="TryGetNextKey"/>. Thread-safe. Null if the keys must be read one by one, which is
-    /// always possible.
+    /// always possible. A reverse reader begins at the key of <see cref="TryListPreviousKey"/>.
     /// </summary>
-    IRangeReader? TryOpenRange(Space space, ReadOnlySpan<byte> from, bool exclusive) => null;
+    IRangeReader? TryOpenRange(Space space, ReadOnlySpan<byte> from, bool exclusive, bool isReverse = false) => null;
 
     /// <summary>Copies the key at a position between 0 and Count - 1 to <paramref name="key"/>.</summary>
     bool TryGetKeyAt(Space space, long position, PooledBuffer key);

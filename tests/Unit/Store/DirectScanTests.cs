@@ -47,9 +47,10 @@ public sealed class DirectScanTests : IDisposable
     }
 
     [Theory]
-    [InlineData(1)]
-    [InlineData(2)]
-    public void A_page_has_the_bytes_of_the_commands_own_result(ulong seed)
+    [InlineData(1, false)]
+    [InlineData(2, false)]
+    [InlineData(3, true)]
+    public void A_page_has_the_bytes_of_the_commands_own_result(ulong seed, bool isReverse)
     {
         var random = new SeededRandom(seed);
         using var expected = new PooledBuffer();
@@ -61,8 +62,9 @@ public sealed class DirectScanTests : IDisposable
             Apply(into => ElementPutCommand.Encode(into, ValueKind.Hash, AnyKey(), "field"u8, "value"u8));
             Apply(into => AcquireLockCommand.Encode(into, AnyKey(), "owner"u8, 1_000, wait: false));
             var query = Encode(into => ScanCommand.Encode(
-                into, AnyKey().AsSpan(0, random.Below(12)), AnyKey(), random.Chance(500), random.Chance(700) ? [] : AnyKey(), (uint)random.Below(300),
-                (uint)random.Below(30_000), keysOnly: random.Chance(200), namesOnly: random.Chance(200)));
+                into, AnyKey().AsSpan(0, isReverse ? 0 : random.Below(12)), AnyKey(), random.Chance(500), random.Chance(700) ? [] : AnyKey(),
+                (uint)random.Below(300), (uint)random.Below(30_000), keysOnly: random.Chance(200), namesOnly: random.Chance(200),
+                reverse: isReverse));
             _machine.Query(query, expected);
             Assert.True(_machine.Reader.TryScan(0, query, _result));
             Assert.Equal(expected.Span, _result.Span);
@@ -83,6 +85,28 @@ public sealed class DirectScanTests : IDisposable
         _fixture.Disk.IsCached = () => ++reads > 0;
         Assert.Equal(QueryProgress.Done, _machine.AttemptQuery(Scan(from, 200), _result, new FetchedRecords(), maxWork: 200));
         Assert.Equal((200u, steps, fileReads), (new CommandResult(_result.Span).Scan.Count, _fixture.Store.Steps, reads));
+    }
+
+    [Fact]
+    public void A_reverse_scan_passes_all_leaves_down_to_the_first_key()
+    {
+        Assert.True(_machine.Reader.TryScan(0, Encode(into => ScanCommand.Encode(into, [], [], false, [], 9_999, 1 << 20, reverse: true)), _result));
+        var left = Keys;
+        for (var page = new CommandResult(_result.Span).Scan; page.MoveNext();)
+            Assert.Equal(Key(--left), page.Key.ToArray());
+        Assert.Equal(0, left);
+    }
+
+    [Theory]
+    [InlineData(4, ResultStatus.Malformed)]
+    [InlineData(5, ResultStatus.Ok)]
+    public void A_reverse_scan_in_a_batch_of_the_log_needs_level_5(int level, ResultStatus status)
+    {
+        using var machine = new StateMachine(_fixture.Store.Open(2));
+        var scan = Encode(into => ScanCommand.Encode(into, [], [], false, [], 1, 1, reverse: true));
+        machine.Apply(new AppliedPosition(1, 1, 0), _time, Encode(into => SetFeatureLevelCommand.Encode(into, level)), _result);
+        machine.Apply(new AppliedPosition(2, 1, 0), _time, Encode(into => new BatchBuilder(into, allOrNothing: true).Add(scan)), _result);
+        Assert.Equal(status, new CommandResult(_result.Span).Status);
     }
 
     [Fact]

@@ -142,7 +142,7 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
     }
 
     /// <summary>Declines, because the reader's work would not be counted.</summary>
-    public IRangeReader? TryOpenRange(Space space, ReadOnlySpan<byte> from, bool exclusive) => null;
+    public IRangeReader? TryOpenRange(Space space, ReadOnlySpan<byte> from, bool exclusive, bool isReverse = false) => null;
 
     public bool TryGetListed(Space space, ReadOnlySpan<byte> key, out ListedKey listed)
     {

@@ -55,6 +55,13 @@ internal sealed class UserKeys(CommandContext context, StagedState state, Comman
         return state.TryListNextKey(_users, from, exclusive, key, out listed);
     }
 
+    /// <summary>Finds the partition's previous key; see <see cref="IGroupState.TryListPreviousKey"/>.</summary>
+    public bool TryListPreviousKey(ReadOnlySpan<byte> before, PooledBuffer key, out ListedKey listed)
+    {
+        context.Tracker.NoteAll();
+        return state.TryListPreviousKey(_users, before, key, out listed);
+    }
+
     /// <summary>Counts a key that a scan lists without reading its record. Returns false if a ceiling would be exceeded.</summary>
     public bool CountListed(ReadOnlySpan<byte> key) => meter.CountAccess() && meter.CountRead(key.Length);
 
@@ -128,7 +135,7 @@ internal sealed class UserKeys(CommandContext context, StagedState state, Comman
     }
 
     /// <summary>Like <see cref="TryGetHeader"/>, but without reading from disk.</summary>
-    private bool TryGetListed(ReadOnlySpan<byte> key, out ListedKey listed)
+    public bool TryGetListed(ReadOnlySpan<byte> key, out ListedKey listed)
     {
         listed = default;
         if (meter.CountAccess() && meter.CountRead(key.Length))

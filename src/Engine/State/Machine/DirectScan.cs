@@ -39,9 +39,8 @@ internal ref struct DirectScan(ScanCommand scan, IRangeReader reader, PooledBuff
             || !ScanCommand.TryRead(command[CommandEnvelope.Size..], out var query) || query.Locks
             || Math.Max(Math.Max(query.From.Length, query.Prefix.Length), query.End.Length) > CommandLimits.KeyCeiling)
             return false;
-        var fromPrefix = query.From.SequenceCompareTo(query.Prefix) < 0;
         var space = new Space(partition.Number, Keyspace.User);
-        if (machine.State.TryOpenRange(space, fromPrefix ? query.Prefix : query.From, query.Exclusive && !fromPrefix) is not { } range)
+        if (machine.State.TryOpenRange(space, query.Start, query.IsStartExclusive, query.IsReverse) is not { } range)
             return false;
         using var listedKeys = new PooledBuffer();
         using var listedRecords = new PooledBuffer();

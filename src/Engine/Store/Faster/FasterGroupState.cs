@@ -283,8 +283,8 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         return exists;
     }
 
-    public IRangeReader? TryOpenRange(Space space, ReadOnlySpan<byte> from, bool exclusive) =>
-        FindPublished(space) is { } found ? RangeReader.TryOpen(this, space, found, _store.Copier, from, exclusive) : null;
+    public IRangeReader? TryOpenRange(Space space, ReadOnlySpan<byte> from, bool exclusive, bool isReverse = false) =>
+        FindPublished(space) is { } found ? RangeReader.TryOpen(this, space, found, _store.Copier, from, exclusive, isReverse) : null;
 
     /// <summary>Returns the present incarnation of a space, or null. Any thread.</summary>
     public StoreSpace? FindPublished(Space space) => Volatile.Read(ref _spaces).TryGetValue(space.Order, out var found) ? found : null;

@@ -10,22 +10,24 @@ namespace RaftKv.Engine.Store.Faster;
 /// causes a wrong entry or an exception, and nothing worse. The count of changes shows both.
 /// </summary>
 /// <remarks>Invariant: only entries of an unchanged index are returned, so no wrong address is ever read (DirectScanTests).</remarks>
-internal sealed class RangeReader(FasterGroupState group, Space name, StoreSpace space, RecordCopier copier, KeyIndex.Cursor cursor, int changes)
-    : IRangeReader
+internal sealed class RangeReader(
+    FasterGroupState group, Space name, StoreSpace space, RecordCopier copier, KeyIndex.Cursor cursor, int changes, bool isReverse) : IRangeReader
 {
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private bool IsUnchanged() => space.Keys.Changes.IsUnchangedSince(changes);
 
     /// <summary>Returns null if the space is being changed.</summary>
     public static RangeReader? TryOpen(
-        FasterGroupState group, Space name, StoreSpace space, RecordCopier copier, ReadOnlySpan<byte> from, bool exclusive)
+        FasterGroupState group, Space name, StoreSpace space, RecordCopier copier, ReadOnlySpan<byte> from, bool exclusive, bool isReverse)
     {
         var keys = space.Keys;
         var changes = keys.Changes.Ended;
         try
         {
-            return keys.Changes.IsUnchangedSince(changes)
-                ? new RangeReader(group, name, space, copier, exclusive ? keys.After(from) : keys.From(from), changes) : null;
+            if (!keys.Changes.IsUnchangedSince(changes))
+                return null;
+            var first = isReverse ? keys.Before(from) : exclusive ? keys.After(from) : keys.From(from);
+            return new RangeReader(group, name, space, copier, first, changes, isReverse);
         }
         catch (Exception) when (!keys.Changes.IsUnchangedSince(changes))
         {
@@ -41,7 +43,7 @@ internal sealed class RangeReader(FasterGroupState group, Space name, StoreSpace
         {
             if (!cursor.IsValid || !IsUnchanged())
                 return false;
-            var entry = cursor.Read(keys);
+            var entry = isReverse ? cursor.ReadBackward(keys) : cursor.Read(keys);
             record = new DiskRecord(entry.Address, entry.ValueLength, new ListedKey(entry.ExpireAt, entry.Kind));
             return IsUnchanged();
         }

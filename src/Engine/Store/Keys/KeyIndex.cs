@@ -238,6 +238,9 @@ internal sealed class KeyIndex
     /// <summary>Like <see cref="After"/>, at the key itself if it exists.</summary>
     public Cursor From(ReadOnlySpan<byte> key) => new(_root, key, isExclusive: false);
 
+    /// <summary>Like <see cref="After"/>, at the last key before a key.</summary>
+    public Cursor Before(ReadOnlySpan<byte> key) => new(_root, key, isExclusive: false, stepsBack: true);
+
     private enum SetOutcome
     {
         Added,
@@ -439,7 +442,8 @@ internal sealed class KeyIndex
         public Cursor(IndexNode root) => _leaf = FindFirstLeaf(root);
 
         /// <summary>Creates a cursor at the first key after <paramref name="behind"/>, or at that key unless it is exclusive.</summary>
-        public Cursor(IndexNode root, ReadOnlySpan<byte> behind, bool isExclusive = true)
+        /// <remarks>With <paramref name="stepsBack"/>, the cursor stands one key earlier.</remarks>
+        public Cursor(IndexNode root, ReadOnlySpan<byte> behind, bool isExclusive = true, bool stepsBack = false)
         {
             while (root is IndexInner inner)
             {
@@ -450,7 +454,9 @@ internal sealed class KeyIndex
 
             _leaf = (IndexLeaf)root;
             _position = _leaf.FindSlot(behind, out var found) + (found && isExclusive ? 1 : 0);
-            if (_position == _leaf.Count)
+            if (stepsBack)
+                Previous();
+            else if (_position == _leaf.Count)
                 NextLeaf();
         }
 
@@ -467,6 +473,15 @@ internal sealed class KeyIndex
         {
             var entry = _leaf!.WriteKey(_position, keys);
             Next();
+            return entry;
+        }
+
+        /// <summary>Like <see cref="Read"/>, but moves to the previous key.</summary>
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
+        public IndexEntry ReadBackward(PooledBuffer keys)
+        {
+            var entry = _leaf!.WriteKey(_position, keys);
+            Previous();
             return entry;
         }
 
@@ -510,6 +525,27 @@ internal sealed class KeyIndex
                 return;
             _path[^1] = (_path[^1].Node, _path[^1].Child + 1);
             _leaf = FindFirstLeaf(_path[^1].Node.Children[_path[^1].Child]!);
+        }
+
+        private void Previous()
+        {
+            if (--_position >= 0)
+                return;
+            _leaf = null;
+            while (_path.Count > 0 && _path[^1].Child == 0)
+                _path.RemoveAt(_path.Count - 1);
+            if (_path.Count == 0)
+                return;
+            _path[^1] = (_path[^1].Node, _path[^1].Child - 1);
+            var node = _path[^1].Node.Children[_path[^1].Child]!;
+            while (node is IndexInner inner)
+            {
+                _path.Add((inner, inner.Count - 1));
+                node = inner.Children[inner.Count - 1]!;
+            }
+
+            _leaf = (IndexLeaf)node;
+            _position = _leaf.Count - 1;
         }
 
         private IndexLeaf FindFirstLeaf(IndexNode node)

@@ -15,9 +15,9 @@ namespace RaftKv.Engine.State.Commands.Keys;
 /// (length, bytes; not if keys only). A page ends after MaxCount items (at least one), when its items exceed MaxBytes (not before
 /// the first), or after <see cref="MaxVisited"/> keys or <see cref="MaxVisitedBytes"/> bytes are read. An empty page is therefore
 /// not always the last. The page of a query also ends early if the disk is slow, unless MaxCount is at most <see cref="SmallPage"/>.
-/// Body: flags (1; bit 0: keys only, bit 1: from is exclusive, bit 2: there is an end, bit 3: locks), MaxCount (4), MaxBytes (4;
-/// with keys only, bit 31: names only), prefix (length, bytes), from (length, bytes), end (length, bytes; exclusive; if there is
-/// one).
+/// Body: flags (1; bit 0: keys only, bit 1: from is exclusive, bit 2: there is an end, bit 3: locks, bit 4: reverse), MaxCount (4),
+/// MaxBytes (4; with keys only, bit 31: names only), prefix (length, bytes), from (length, bytes), end (length, bytes; exclusive; if there is
+/// one). A reverse scan lists the same range from its end. It has no prefix, and its cursor is the end for the next page.
 /// </summary>
 /// <remarks>
 /// A query for names only reads the index in memory; the headers of its items are 0. A log entry and a node of
@@ -45,10 +45,13 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
     /// <summary>Largest MaxCount whose page never ends because of the disk. Callers read the databases of a tenant as one such page.</summary>
     private const int SmallPage = 16;
 
+    private const int ReverseLevel = 5;
+
     private const byte KeysOnlyFlag = 1;
     private const byte ExclusiveFlag = 2;
     private const byte HasEndFlag = 4;
     private const byte LocksFlag = 8;
+    private const byte ReverseFlag = 16;
     private const uint NamesOnlyBit = 1U << 31;
 
     public ReadOnlySpan<byte> Prefix { get; private init; }
@@ -78,6 +81,17 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
     /// <summary>True to list only locks, with their <see cref="State.Locks.LockValue"/>; false to list only other keys.</summary>
     public bool Locks { get; private init; }
 
+    /// <summary>True to list the greatest key first.</summary>
+    public bool IsReverse { get; private init; }
+
+    /// <summary>The key at which the walk through the index begins.</summary>
+    internal ReadOnlySpan<byte> Start => IsReverse ? (HasEnd ? End : BehindAllKeys) : From.SequenceCompareTo(Prefix) < 0 ? Prefix : From;
+
+    /// <summary>True if the walk skips the key <see cref="Start"/>.</summary>
+    internal bool IsStartExclusive => IsReverse || (Exclusive && From.SequenceCompareTo(Prefix) >= 0);
+
+    private static byte[] BehindAllKeys => field ??= [.. Enumerable.Repeat(byte.MaxValue, CommandLimits.KeyCeiling + 1)];
+
     /// <summary>Appends the command to <paramref name="into"/>. An empty <paramref name="end"/> means none.</summary>
     public static void Encode(
         PooledBuffer into,
@@ -89,11 +103,15 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
         uint maxBytes,
         bool keysOnly = false,
         bool locks = false,
-        bool namesOnly = false)
+        bool namesOnly = false,
+        bool reverse = false)
     {
+        var envelope = into.Length;
         into.WriteEnvelope(CommandKind.Scan);
+        if (reverse)
+            CommandEnvelope.RequireLevel(into.WritableSpan[envelope..], ReverseLevel);
         into.WriteByte((byte)((keysOnly || namesOnly ? KeysOnlyFlag : 0) | (exclusive ? ExclusiveFlag : 0)
-            | (end.IsEmpty ? 0 : HasEndFlag) | (locks ? LocksFlag : 0)));
+            | (end.IsEmpty ? 0 : HasEndFlag) | (locks ? LocksFlag : 0) | (reverse ? ReverseFlag : 0)));
         into.WriteUInt32(maxCount);
         into.WriteUInt32(maxBytes | (namesOnly ? NamesOnlyBit : 0));
         into.WriteBytes(prefix);
@@ -106,7 +124,7 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
     {
         command = default;
         var reader = new ByteReader(body);
-        if (!reader.TryReadByte(out var flags) || flags > (KeysOnlyFlag | ExclusiveFlag | HasEndFlag | LocksFlag)
+        if (!reader.TryReadByte(out var flags) || flags > (KeysOnlyFlag | ExclusiveFlag | HasEndFlag | LocksFlag | ReverseFlag)
             || !reader.TryReadUInt32(out var maxCount) || !reader.TryReadUInt32(out var maxBytes)
             || !reader.TryReadBytes(out var prefix) || !reader.TryReadBytes(out var from))
             return false;
@@ -125,12 +143,20 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
             KeysOnly = (flags & KeysOnlyFlag) != 0,
             NamesOnly = (flags & KeysOnlyFlag) != 0 && (maxBytes & NamesOnlyBit) != 0,
             Locks = (flags & LocksFlag) != 0,
+            IsReverse = (flags & ReverseFlag) != 0,
         };
-        return reader.AtEnd;
+        return reader.AtEnd && (prefix.IsEmpty || !command.IsReverse);
     }
 
     void ICommand<ScanCommand>.Apply(CommandContext context)
     {
+        // An earlier version cannot read this entry.
+        if (IsReverse && context.MayWrite && context.Level < ReverseLevel)
+        {
+            context.Reply.Write(ResultStatus.Malformed);
+            return;
+        }
+
         if (context.Reply.RefusesSize(Math.Max(Math.Max(From.Length, Prefix.Length), End.Length), 0))
             return;
         var (result, key) = (context.Reply.Buffer, context.KeyScratch);
@@ -142,16 +168,15 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
         var items = context.Scratch;
         items.Clear();
         key.Clear();
-        var fromPrefix = From.SequenceCompareTo(Prefix) < 0;
-        key.Write(fromPrefix ? Prefix : From);
-        var exclusive = Exclusive && !fromPrefix;
+        key.Write(Start);
+        var exclusive = IsStartExclusive;
         var (count, visited, more) = (0u, 0, false);
         var next = context.NextKey;
         // Replicas of all versions must write the same result for an entry, so only a query reads the index.
         var fromIndex = NamesOnly && !context.MayWrite;
         var mayEndAtDisk = !fromIndex && MaxCount > SmallPage;
         var alreadyRead = context.Meter.ReadBytes;
-        while (!context.Meter.IsExceeded && context.Keys.TryListNextKey(key.Span, exclusive, next, out var listed) && Contains(next.Span))
+        while (!context.Meter.IsExceeded && TryListNext(context, key.Span, exclusive, next, out var listed) && Contains(next.Span))
         {
             if (IsFull(count, items.Length, visited, context.Meter.ReadBytes - alreadyRead, fromIndex)
                 || (count > 0 && mayEndAtDisk && listed.IsLock == Locks && context.Keys.IsLeftOnDisk(next.Span)))
@@ -182,8 +207,13 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
     /// <summary>Returns the first byte of a page.</summary>
     internal byte PageFlags(bool hasMore) => (byte)((hasMore ? 1 : 0) | (KeysOnly ? 2 : 0));
 
+    /// <summary>True if the walk has not left the range at a key.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    internal bool Contains(ReadOnlySpan<byte> key) => key.StartsWith(Prefix) && (!HasEnd || key.SequenceCompareTo(End) < 0);
+    internal bool Contains(ReadOnlySpan<byte> key) =>
+        IsReverse ? key.SequenceCompareTo(From) >= (Exclusive ? 1 : 0) : key.StartsWith(Prefix) && (!HasEnd || key.SequenceCompareTo(End) < 0);
+
+    private bool TryListNext(CommandContext context, ReadOnlySpan<byte> key, bool exclusive, PooledBuffer next, out ListedKey listed) =>
+        IsReverse ? context.Keys.TryListPreviousKey(key, next, out listed) : context.Keys.TryListNextKey(key, exclusive, next, out listed);
 
     private bool TryAddName(CommandContext context, ReadOnlySpan<byte> key, ListedKey listed, PooledBuffer items)
     {
