@@ -25,6 +25,12 @@ public interface IOperationExecutor
     /// </summary>
     bool TryScanLocal(PartitionRoute route, ReadOnlySpan<byte> command, PooledBuffer result) => false;
 
+    /// <summary>
+    /// Returns a number that changes with the state of a group; 0 during a change, and without the leader's lease. All results of
+    /// <see cref="TryReadLocal"/> between two equal stamps are current for that whole time.
+    /// </summary>
+    ulong ReadLocalStamp(uint group) => 0;
+
     /// <summary>Returns the log time of a group as this node knows it.</summary>
     GroupTime TimeOf(uint group);
 

@@ -45,6 +45,9 @@ public enum CommandKind : byte
     [SinceLevel(3)]
     HashIncrementFloat = 24,
 
+    [SinceLevel(5)]
+    DeleteListed = 29,
+
     // Queries. They change nothing.
     Get = 32,
     Scan = 33,
@@ -90,6 +93,9 @@ public enum CommandKind : byte
 
     [SinceLevel(3)]
     Preview = 54,
+
+    [SinceLevel(5)]
+    CountRange = 61,
 
     [SinceLevel(4)]
     ReadTenure = 63,

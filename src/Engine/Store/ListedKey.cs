@@ -13,5 +13,8 @@ public readonly record struct ListedKey(long ExpireAt, ValueKind Kind)
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     internal bool IsExpiredAt(long time) => ExpireAt != 0 && time > ExpireAt && !IsLock;
 
+    /// <summary>True if the count and the deletion of a range concern the record.</summary>
+    internal bool IsData(bool valuesOnly) => valuesOnly ? Kind == ValueKind.Bytes : !IsLock;
+
     internal static ListedKey Of(in RecordHeader header) => new(header.ExpireAt, header.Kind);
 }

@@ -66,7 +66,7 @@ public sealed partial class Tenant
     /// Applies all writes of a batch atomically, if all its conditions hold. The method copies the batch before it
     /// returns, so the caller can change, reuse or dispose it.
     /// </summary>
-    /// <exception cref="InvalidOperationException">The batch is empty, or another thread uses it. Nothing was changed.</exception>
+    /// <exception cref="InvalidOperationException">Another thread uses the batch. Nothing was changed.</exception>
     /// <exception cref="ObjectDisposedException">The batch is disposed. Nothing was changed.</exception>
     /// <exception cref="WrongValueException">A write does not fit the value of its key. Nothing was changed.</exception>
     /// <exception cref="CommandRefusedException">The code of a custom command has refused the call. Nothing was changed.</exception>
@@ -86,8 +86,7 @@ public sealed partial class Tenant
     /// <param name="options">Timeout of the whole transaction.</param>
     /// <param name="cancellationToken">Ends the wait. Writes under way can still take effect.</param>
     /// <exception cref="ArgumentException">The second batch has conditions.</exception>
-    /// <exception cref="InvalidOperationException">The first batch is empty, or another thread uses one of them. Nothing
-    /// was changed.</exception>
+    /// <exception cref="InvalidOperationException">Another thread uses one of the batches. Nothing was changed.</exception>
     /// <exception cref="WrongValueException">A write does not fit the value of its key. Nothing was changed.</exception>
     /// <exception cref="StaleFencingTokenException">A lock guards a key, and the batch does not require the lock. Nothing
     /// was changed.</exception>

@@ -22,11 +22,34 @@ internal static class KeyScans
         client.CheckKey(prefix);
         client.CheckKey(from);
         client.CheckKey(end);
-        prefix = prefix.ToArray();
-        end = end.ToArray();
-        var scan = new MergedScan(client, options, (operation, page) =>
-            ScanCommand.Encode(operation.Command, prefix.Span, page.From.Span, page.IsExclusive, end.Span, page.Count, page.Bytes, options.KeysOnly));
-        return scan.RunAsync(from.ToArray(), cancellationToken);
+        return client.Scan(KeyRange.Prefix(prefix).Intersect(KeyRange.Between(from, end)), options, cancellationToken);
+    }
+
+    public static ScanEntries Scan(this TenantClient client, KeyRange range, ScanOptions options, CancellationToken cancellationToken)
+    {
+        TenantChecks.Bounds(range);
+        range = range.After(options);
+        var scan = new MergedScan(client, options, (operation, page) => Encode(operation, range, options, page));
+        return scan.RunAsync(options.Reverse ? range.End : range.From, cancellationToken);
+    }
+
+    /// <summary>Reads one item beyond the limit, so that the last page has no continuation.</summary>
+    public static ValueTask<RangePage<KeyEntry>> GetPageAsync(
+        this TenantClient client, KeyRange range, ScanOptions options, CancellationToken cancellationToken) =>
+        ReadPageAsync(client.Scan(range, options with { Limit = options.PageLimit + 1 }, cancellationToken), options.PageLimit);
+
+    /// <summary>Returns the first entries of a scan, with a continuation if it has another one.</summary>
+    public static async ValueTask<RangePage<KeyEntry>> ReadPageAsync(IAsyncEnumerable<KeyEntry> entries, int limit)
+    {
+        var items = new List<KeyEntry>(Math.Min(limit, ScanOptions.DefaultPageSize));
+        await foreach (var entry in entries.ConfigureAwait(false))
+        {
+            if (items.Count == limit)
+                return new() { Items = items, Continuation = Continuations.Encode(items[^1].Key.Span) };
+            items.Add(entry);
+        }
+
+        return new() { Items = items };
     }
 
     public static IAsyncEnumerable<KeyEntry> ScanPartitionAsync(
@@ -40,7 +63,8 @@ internal static class KeyScans
         client.CheckKey(key);
         client.CheckKey(from);
         client.CheckKey(end);
-        return new GuardedEnumerable<KeyEntry>(client.ReadPartitionAsync(key.ToArray(), from.ToArray(), end.ToArray(), options, cancellationToken));
+        var entries = client.ReadPartitionAsync(key.ToArray(), KeyRange.Between(from, end).After(options), options, cancellationToken);
+        return new GuardedEnumerable<KeyEntry>(options.Limit == 0 ? entries : entries.Take(options.Limit));
     }
 
     /// <summary>
@@ -64,7 +88,7 @@ internal static class KeyScans
             .Concat(ranges.Select(r => (r.From, End: IsBefore(key, r.End) ? key : r.End)));
         foreach (var (from, end) in fromKey.Where(r => IsBefore(r.From, r.End)))
         {
-            await foreach (var entry in client.ReadPartitionAsync(key, from, end, options, cancellationToken).ConfigureAwait(false))
+            await foreach (var entry in client.ReadPartitionAsync(key, KeyRange.Between(from, end), options, cancellationToken).ConfigureAwait(false))
             {
                 if (IsValue(entry))
                     sample.Add(entry);
@@ -83,14 +107,13 @@ internal static class KeyScans
     private static async IAsyncEnumerable<KeyEntry> ReadPartitionAsync(
         this TenantClient client,
         byte[] key,
-        byte[] from,
-        byte[] end,
+        KeyRange range,
         ScanOptions options,
         [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         client = client.Pin();
         var count = (uint)(options.PageSize == 0 ? ScanOptions.DefaultPageSize : options.PageSize);
-        for (var (page, isExclusive) = (new ScanPage([], from, true), false); page.HasMore; isExclusive = true)
+        for (var (page, isExclusive) = (new ScanPage([], options.Reverse ? range.End : range.From, true), false); page.HasMore; isExclusive = true)
         {
             page = await client.SendPageAsync(isExclusive, () => ReadAsync(page, isExclusive), options.Timeout, cancellationToken)
                 .ConfigureAwait(false);
@@ -102,8 +125,15 @@ internal static class KeyScans
         {
             // A request that is addressed by a key follows it through moves and splits.
             var operation = client.Rent<ScanPage>(key, TenantChecks.Kind(options.Consistency), options.Timeout);
-            ScanCommand.Encode(operation.Command, [], previous.Cursor.Span, isExclusive, end, count, ScanPage.MaxBytes, options.KeysOnly);
-            return client.RunAsync(operation, ScanPage.Read, cancellationToken);
+            Encode(operation, range, options, new PageRange(previous.Cursor, isExclusive, count, ScanPage.MaxBytes));
+            return client.RunAtLevelAsync(operation, ScanPage.Read, cancellationToken);
         }
+    }
+
+    private static void Encode(Operation operation, KeyRange range, ScanOptions options, PageRange page)
+    {
+        var (from, isExclusive, end) = options.Reverse ? (range.From, false, page.From) : (page.From, page.IsExclusive, range.End);
+        ScanCommand.Encode(
+            operation.Command, [], from.Span, isExclusive, end.Span, page.Count, page.Bytes, options.KeysOnly, reverse: options.Reverse);
     }
 }

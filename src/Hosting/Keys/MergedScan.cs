@@ -24,6 +24,9 @@ internal sealed class MergedScan(TenantClient client, ScanOptions options, Actio
     private static readonly Comparer<ReadOnlyMemory<byte>> ByteOrder =
         Comparer<ReadOnlyMemory<byte>>.Create(static (a, b) => a.Span.SequenceCompareTo(b.Span));
 
+    private static readonly Comparer<ReadOnlyMemory<byte>> ReverseOrder =
+        Comparer<ReadOnlyMemory<byte>>.Create(static (a, b) => b.Span.SequenceCompareTo(a.Span));
+
     /// <inheritdoc cref="PartitionRequest{T}.HasLogTime"/>
     public bool HasLogTime { get; init; }
 
@@ -31,9 +34,11 @@ internal sealed class MergedScan(TenantClient client, ScanOptions options, Actio
     public bool IsLaterPage { get; init; }
 
     /// <summary>The library's own scans have no limiter. They need all keys, and read a small catalogue as of one moment.</summary>
-    private int FirstSize => options.PageSize != 0 ? options.PageSize : client.Limiter is null ? ScanOptions.DefaultPageSize : FirstPageSize;
+    private int FirstSize => options.PageSize != 0 ? options.PageSize
+        : options.Limit != 0 ? Math.Min(options.Limit, ScanOptions.DefaultPageSize)
+        : client.Limiter is null ? ScanOptions.DefaultPageSize : FirstPageSize;
 
-    /// <summary>Lists the entries from a key on, inclusive.</summary>
+    /// <summary>Lists the entries from a key on, inclusive. A reverse scan begins before the key.</summary>
     public ScanEntries RunAsync(ReadOnlyMemory<byte> from, CancellationToken cancellationToken) => new(MergeAsync(from, cancellationToken), options);
 
     private async IAsyncEnumerable<PagePart> MergeAsync(ReadOnlyMemory<byte> from, [EnumeratorCancellation] CancellationToken cancellationToken)
@@ -46,7 +51,7 @@ internal sealed class MergedScan(TenantClient client, ScanOptions options, Actio
             // The quota does not count the pages that a split makes the scan read again.
             var cursors = await Request(pinned, from, isExclusive, FirstSize, continues: isSplit)
                 .AskAllAsync((page, walk) => new Cursor(walk, page, FirstSize), cancellationToken).ConfigureAwait(false);
-            var next = new PriorityQueue<Cursor, ReadOnlyMemory<byte>>(ByteOrder);
+            var next = new PriorityQueue<Cursor, ReadOnlyMemory<byte>>(options.Reverse ? ReverseOrder : ByteOrder);
             isSplit = false;
             for (var i = 0; i < cursors.Count && !isSplit; i++)
                 isSplit = !await TryEnqueueAsync(pinned, cursors[i], next, cancellationToken).ConfigureAwait(false);

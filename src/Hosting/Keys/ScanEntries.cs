@@ -18,6 +18,7 @@ internal sealed class ScanEntries(IAsyncEnumerable<PagePart> parts, ScanOptions 
         private List<KeyEntry>? _entries;
         private int _next;
         private int _end;
+        private long _left = options.Limit == 0 ? long.MaxValue : options.Limit;
 
         public KeyEntry Current
         {
@@ -26,7 +27,8 @@ internal sealed class ScanEntries(IAsyncEnumerable<PagePart> parts, ScanOptions 
         }
 
         [MethodImpl(MethodImplOptions.AggressiveOptimization)]
-        public ValueTask<bool> MoveNextAsync() => TryMoveInPart() ? new ValueTask<bool>(true) : MoveToNextPartAsync();
+        public ValueTask<bool> MoveNextAsync() =>
+            _left-- <= 0 ? new ValueTask<bool>(false) : TryMoveInPart() ? new ValueTask<bool>(true) : MoveToNextPartAsync();
 
         public ValueTask DisposeAsync()
         {

@@ -80,6 +80,9 @@ internal sealed class StartingExecutor : IOperationExecutor
     public bool TryScanLocal(PartitionRoute route, ReadOnlySpan<byte> command, PooledBuffer result) =>
         _node is { } node && node.TryScanLocal(route, command, result);
 
+    /// <inheritdoc/>
+    public ulong ReadLocalStamp(uint group) => _node?.ReadLocalStamp(group) ?? 0;
+
     /// <summary>Forwards waiting and later operations to the started node.</summary>
     public void ForwardTo(IOperationExecutor node) => EndWaiting(node, null);
 

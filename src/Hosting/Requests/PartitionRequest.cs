@@ -28,6 +28,9 @@ internal sealed class PartitionRequest<T>(TenantClient client, OperationKind kin
     /// <summary>Called before <see cref="AskAllAsync"/> asks a partition, while the walk stands at that partition.</summary>
     public Action<PartitionWalk>? BeforeStep { get; init; }
 
+    /// <summary>Returns the key behind which <see cref="AskAllAsync"/> asks the same partition again; null after its last answer.</summary>
+    public Func<T, byte[]?>? FindCursor { get; init; }
+
     /// <summary>Asks all partitions, one after the other.</summary>
     /// <param name="select">Converts an answer while the walk stands at its partition.</param>
     /// <param name="cancellationToken">Ends the walk.</param>
@@ -48,7 +51,9 @@ internal sealed class PartitionRequest<T>(TenantClient client, OperationKind kin
             if (isSplit)
                 continue;
             items.Add(select(answer, walk));
-            if (!walk.MoveNext())
+            if (FindCursor?.Invoke(answer) is { } cursor)
+                walk.ResumeAfter(cursor);
+            else if (!walk.MoveNext())
                 return items;
         }
 
@@ -57,7 +62,7 @@ internal sealed class PartitionRequest<T>(TenantClient client, OperationKind kin
             var operation = client.Rent<(bool, T)>(kind, Timeout, Continues || isRepeated);
             walk.Address(operation);
             // The walk begins again if the tenant was replaced.
-            if (walk.Position.Start == 0)
+            if (walk.Position.Start == 0 && walk.ResumeKey is null)
                 items.Clear();
             BeforeStep?.Invoke(walk);
             return SendAsync(operation, walk.Layout, cancellationToken);

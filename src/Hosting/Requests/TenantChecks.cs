@@ -26,6 +26,9 @@ internal static class TenantChecks
             throw new TooLongException(sentence);
     }
 
+    /// <summary>A bound is not stored, and can be longer than a key. So only the ceiling applies.</summary>
+    public static void Bounds(KeyRange range) => Key(CommandLimits.Default, Math.Max(range.From.Length, range.End.Length));
+
     public static void Value(CommandLimits limits, int length)
     {
         if (limits.CheckValue(length) is { } sentence)

@@ -3,6 +3,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting.Requests;
@@ -261,6 +262,9 @@ internal sealed class TenantClient(
             return null;
         var feature = CommandEnvelope.Kind(operation.Command.Span) switch
         {
+            CommandKind.Scan => "Reverse scans",
+            CommandKind.CountRange => "Counts of ranges",
+            _ when CommandTable.HasCommand(operation.Command.Span, static (kind, _) => kind == CommandKind.DeleteListed) => "Deletions of ranges",
             CommandKind.TakePermits => "Rate limiters",
             >= CommandKind.QueueAdd and <= CommandKind.QueueClear => "Queues",
             _ => "Collections",

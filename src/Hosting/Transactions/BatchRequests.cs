@@ -18,6 +18,8 @@ internal static class BatchRequests
     {
         ArgumentNullException.ThrowIfNull(batch);
         TenantChecks.NoLock(options);
+        if (batch.IsFor(client.Keys) && batch.IsEmpty())
+            return new(new BatchOutcome(true, 0, -1));
         return client.SendAsync<BatchOutcome>(batch, batch.Kind, options.Timeout, WriteFences.ReadBatch, cancellationToken);
     }
 
@@ -40,6 +42,8 @@ internal static class BatchRequests
         if (otherwise?.ConditionCount > 0)
             throw new ArgumentException(
                 "The second batch has conditions: only the first batch can have them.", nameof(otherwise));
+        if (batch.IsFor(client.Keys) && batch.IsEmpty())
+            return new TransactionResult(true, -1, []);
         client = client.Pin();
         var retry = new TransactionRetry(client.Executor, TenantChecks.Nanoseconds(options.Timeout, client.Timeout));
         while (true)

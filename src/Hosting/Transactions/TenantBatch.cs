@@ -316,14 +316,19 @@ public sealed class TenantBatch : IDisposable
     }
 
     /// <summary>Appends the encoded batch to a buffer.</summary>
-    /// <exception cref="InvalidOperationException">The batch is empty, or another thread uses it.</exception>
+    /// <exception cref="InvalidOperationException">Another thread uses the batch.</exception>
     /// <exception cref="ObjectDisposedException">The batch is disposed.</exception>
     internal void CopyTo(PooledBuffer command)
     {
         using var use = new Use(this);
-        if (_builder.CommandCount == 0 && _conditions == 0)
-            throw new InvalidOperationException("The batch is empty: it has neither conditions nor writes.");
         command.Write(_buffer.Span);
+    }
+
+    /// <summary>True if the batch needs no request. Throws like <see cref="CopyTo"/>.</summary>
+    internal bool IsEmpty()
+    {
+        using var use = new Use(this);
+        return _builder.CommandCount == 0 && _conditions == 0;
     }
 
     /// <summary>

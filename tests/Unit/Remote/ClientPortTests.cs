@@ -57,9 +57,11 @@ public sealed class ClientPortTests : IAsyncLifetime
     [Fact]
     public async Task Only_the_commands_of_the_API_pass_and_only_queries_pass_with_a_read_only_token()
     {
-        const string Queries = "AwaitLock ElementBrowse ElementGet ElementRequire ElementScan Get ListGuards ListRange Preview QueueBrowse QueueList "
+        const string Queries = "AwaitLock CountRange "
+            + "ElementBrowse ElementGet ElementRequire ElementScan Get ListGuards ListRange Preview QueueBrowse QueueList "
             + "QueuePeek ReadTenure SampleKeys Scan SortedSetGet SortedSetRange StreamRange Watch";
-        const string Writes = "AcquireLock AcquireLockBeyondQuota CompareAndSet Custom Delete ElementPut ElementRemove Expire HashIncrement "
+        const string Writes = "AcquireLock AcquireLockBeyondQuota CompareAndSet Custom Delete DeleteListed "
+            + "ElementPut ElementRemove Expire HashIncrement "
             + "Increment ListPop ListPush OpenSession Put PutBeyondQuota QueueAdd QueueAddBeyondQuota QueueClear "
             + "QueueComplete QueueDeadLetter QueueExchange QueueMove QueueRemove QueueSettle QueueTake QueueWork "
             + "ReleaseLock RenewLock ResolveOutcome SetGuard SortedSetAdd SortedSetRemove SortedSetRemoveRange "

@@ -108,6 +108,8 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.QueueBrowse] = new(into => QueueBrowseCommand.Encode(into, "q"u8, 9, 9, [])) { Before = QueueDriver.Fill },
         [CommandKind.QueueRemove] = new(into => QueueRemoveCommand.Encode(into, "q"u8, [], "n"u8, 0)) { Before = QueueDriver.FillTaken },
         [CommandKind.QueueMove] = new(into => QueueRemoveCommand.Encode(into, "q"u8, "d"u8, "n"u8, 0)) { Before = QueueDriver.FillTaken },
+        [CommandKind.CountRange] = new(into => CountRangeCommand.Encode(into, [], exclusive: false, [], valuesOnly: false)),
+        [CommandKind.DeleteListed] = new(into => DeleteListedCommand.Encode(into, "text"u8, valuesOnly: false)),
         [CommandKind.Clear] = new(ClearCommand.Encode),
         [CommandKind.GetDelete] = new(into => GetDeleteCommand.Encode(into, "text"u8)),
         [CommandKind.StreamAdd] = new(StreamDriver.Add("stream", 0)),

@@ -56,7 +56,7 @@ internal static class LargestCommands
         or CommandKind.SetGuard or CommandKind.ListGuards or CommandKind.OpenSession or CommandKind.ResolveOutcome or CommandKind.SkipEntry
         or CommandKind.CompareStates or CommandKind.SetFeatureLevel or CommandKind.SetPartition or CommandKind.DropPartition
         or CommandKind.BeginExport or CommandKind.BeginImport or CommandKind.Pause or CommandKind.Replace or CommandKind.SampleKeys
-        or CommandKind.WatchGroup or CommandKind.FenceTransaction
+        or CommandKind.WatchGroup or CommandKind.DeleteListed or CommandKind.FenceTransaction
         or CommandKind.QueueRemove or CommandKind.QueueComplete or CommandKind.ConfirmResults or CommandKind.SetMemoryCeiling
         // Other threads read the frozen state of a cut.
         or CommandKind.Cut or CommandKind.ResumeCut or CommandKind.UpdateCut or CommandKind.DescribeCut or CommandKind.SummarizeCut
@@ -91,6 +91,7 @@ internal static class LargestCommands
         CommandKind.GetAny => On(Hash(CommandLimits.CopiedElementsCeiling), into => GetAnyCommand.Encode(into, Key)),
         CommandKind.PutAny => new(into => PutAnyCommand.Encode(into, Key, ValueKind.Hash,
             Bytes(With(Most, whole => whole.WriteByte(CollectionHead.SmallForm), (whole, name) => ElementList.Write(whole, name, "v"u8))))),
+        CommandKind.CountRange => On(Keys(Many), into => CountRangeCommand.Encode(into, [], exclusive: false, [], valuesOnly: false)),
         CommandKind.Scan => On(Keys(Many), into => ScanCommand.Encode(into, [], [], exclusive: false, [], uint.MaxValue, uint.MaxValue)),
         CommandKind.KeyAt => Usual(kind, Keys(1_000, Expiry.At(2_000)) + PassTime),
         CommandKind.ExpireDue =>

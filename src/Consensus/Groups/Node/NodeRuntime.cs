@@ -331,6 +331,8 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
             && entry.View.TryRead(route.Partition, key, _clock.Now, value, out found, out header);
     }
 
+    public ulong ReadLocalStamp(uint group) => _replicas.Directory.TryGet(group, out var entry) ? entry.View.ReadStamp(_clock.Now) : 0;
+
     public bool TryScanLocal(PartitionRoute route, ReadOnlySpan<byte> command, PooledBuffer result)
     {
         using var scan = _localScans.Enter();

@@ -232,6 +232,9 @@ public sealed class GroupView(uint group, StateMachine? machine)
         return LeaseUntil != long.MinValue;
     }
 
+    /// <inheritdoc cref="IOperationExecutor.ReadLocalStamp"/>
+    internal ulong ReadStamp(long now) => LeaseUntil > now ? Machine.ReadStamp() : 0;
+
     /// <summary>Counts a read on a caller's thread. False unless the lease holds.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private bool TryBeginLocalRead(uint partition, long now)

@@ -126,6 +126,9 @@ internal sealed class CommandContext : IDisposable
 
     public ulong Term { get; set; }
 
+    /// <summary>Index of the latest entry whose application has begun. Any thread reads it. It lies apart from the fields of a local get.</summary>
+    public ulong BegunIndex { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+
     /// <summary>
     /// True if a query that would read many records from disk only lists their keys. The caller then reads the records on another thread.
     /// </summary>

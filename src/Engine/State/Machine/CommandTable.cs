@@ -102,6 +102,8 @@ public static class CommandTable
         ListFindCommand.Definition,
         GetCommand.Definition,
         ScanCommand.Definition,
+        CountRangeCommand.Definition,
+        DeleteListedCommand.Definition,
         CountCommand.Definition,
         KeyAtCommand.Definition,
         SampleKeysCommand.Definition,
@@ -183,7 +185,7 @@ public static class CommandTable
     public static bool NeedsNoSpace(ReadOnlySpan<byte> command) => !HasCommand(command, static (kind, body) => !NeedsNoSpace(kind, body));
 
     /// <summary>True if a single command matches, or any command of a batch or a transaction.</summary>
-    private static bool HasCommand(ReadOnlySpan<byte> command, Func<CommandKind, ReadOnlySpan<byte>, bool> matches)
+    public static bool HasCommand(ReadOnlySpan<byte> command, Func<CommandKind, ReadOnlySpan<byte>, bool> matches)
     {
         if (!CommandBatches.TryRead(command, out var batches))
             return matches(CommandEnvelope.Kind(command), command[CommandEnvelope.Size..]);

@@ -11,6 +11,16 @@ namespace RaftKv.Engine.State.Machine;
 public sealed partial class StateMachine
 {
     /// <summary>
+    /// Returns the applied index, or 0 while an entry is being applied. Reads between two equal stamps have seen one state. For any thread.
+    /// </summary>
+    public ulong ReadStamp()
+    {
+        Volatile.ReadBarrier();
+        var applied = Applied.Index;
+        return _context.BegunIndex <= applied ? applied : 0;
+    }
+
+    /// <summary>
     /// Runs a read-only command, or a batch of them, on the current state. Any other command is refused with a result.
     /// </summary>
     /// <param name="command">An encoded command; its identity is ignored.</param>

@@ -657,6 +657,8 @@ public sealed partial class StateMachine : IDisposable
         Invariant.That(position.Index == applied.Index + 1, $"group {State.Group}: entry {position.Index} is applied after {applied.Index}");
         Invariant.That(position.Term >= applied.Term,
             $"group {State.Group}: entry {position.Index} of term {position.Term} is applied after one of term {applied.Term}");
+        _context.BegunIndex = position.Index;
+        Volatile.WriteBarrier();
         if (timestamp > _time)
         {
             Volatile.Write(ref _time, timestamp);

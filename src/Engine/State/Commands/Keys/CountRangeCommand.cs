@@ -1,0 +1,72 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Execution;
+
+namespace RaftKv.Engine.State.Commands.Keys;
+
+/// <summary>
+/// Counts the live keys of a range, except locks, one page at a time. It reads only the index in memory.
+/// Result: as of a scan, but without the items.
+/// Body: flags (1; bit 0: plain values only, bit 1: from is exclusive), from and exclusive end (each length, bytes; an empty end means none).
+/// </summary>
+public readonly ref struct CountRangeCommand : ICommand<CountRangeCommand>
+{
+    internal static CommandDefinition Definition { get; } =
+        CommandDefinition.For<CountRangeCommand>(CommandKind.CountRange, CommandTraits.ReadOnly | CommandTraits.Query) with
+        {
+            ForClients = CommandDefinition.IsWellFormed<CountRangeCommand>,
+        };
+
+    private const byte ValuesOnlyFlag = 1;
+    private const byte ExclusiveFlag = 2;
+
+    private byte Flags { get; init; }
+
+    private ReadOnlySpan<byte> From { get; init; }
+
+    private ReadOnlySpan<byte> End { get; init; }
+
+    public static void Encode(PooledBuffer into, ReadOnlySpan<byte> from, bool exclusive, ReadOnlySpan<byte> end, bool valuesOnly)
+    {
+        into.WriteEnvelope(CommandKind.CountRange);
+        into.WriteByte((byte)((valuesOnly ? ValuesOnlyFlag : 0) | (exclusive ? ExclusiveFlag : 0)));
+        into.WriteBytes(from);
+        into.WriteBytes(end);
+    }
+
+    public static bool TryRead(ReadOnlySpan<byte> body, out CountRangeCommand command)
+    {
+        command = default;
+        var reader = new ByteReader(body);
+        if (!reader.TryReadByte(out var flags) || !reader.TryReadBytes(out var from) || !reader.TryReadBytes(out var end))
+            return false;
+        command = new CountRangeCommand { Flags = flags, From = from, End = end };
+        return flags <= (ValuesOnlyFlag | ExclusiveFlag) && reader.AtEnd;
+    }
+
+    void ICommand<CountRangeCommand>.Apply(CommandContext context)
+    {
+        if (context.Reply.RefusesSize(Math.Max(From.Length, End.Length), 0))
+            return;
+        var (key, next) = (context.KeyScratch, context.NextKey);
+        key.Clear();
+        key.Write(From);
+        var (count, visited, hasMore) = (0u, 0, false);
+        while (context.Keys.TryListNextKey(key.Span, visited > 0 || (Flags & ExclusiveFlag) != 0, next, out var listed)
+            && (End.IsEmpty || next.Span.SequenceCompareTo(End) < 0))
+        {
+            hasMore = visited++ == ScanCommand.MaxVisited || context.Meter.ReadBytes >= ScanCommand.MaxVisitedBytes;
+            if (hasMore || !context.Keys.CountListed(next.Span))
+                break;
+            if (listed.IsData((Flags & ValuesOnlyFlag) != 0) && !context.Keys.IsExpired(listed))
+                count++;
+            (key, next) = (next, key);
+        }
+
+        context.Reply.Write(ResultStatus.Ok);
+        var result = context.Reply.Buffer;
+        result.WriteByte(hasMore ? (byte)1 : (byte)0);
+        result.WriteUInt32(count);
+        result.WriteBytes(hasMore ? key.Span : []);
+    }
+}
