@@ -97,6 +97,9 @@ public enum CommandKind : byte
     [SinceLevel(5)]
     CountRange = 61,
 
+    [SinceLevel(5)]
+    RangeRequire = 62,
+
     [SinceLevel(4)]
     ReadTenure = 63,
 

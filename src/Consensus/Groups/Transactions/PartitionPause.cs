@@ -59,6 +59,6 @@ internal sealed class PartitionPause(StateMachine machine)
     {
         _scope.Read(command);
         return _scope.BatchPartitions.Count > 0 ? _scope.BatchPartitions
-            : _scope.Keys.Count > 0 ? [CommandEnvelope.Partition(command)] : _scope.Partitions;
+            : _scope.Keys.Count > 0 || _scope.HasRanges ? [CommandEnvelope.Partition(command)] : _scope.Partitions;
     }
 }

@@ -51,6 +51,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     private readonly CommandScope _scope = new();
     private readonly CutPause _cut = new();
     private readonly PartitionPause _pause = new(machine);
+    private readonly RangeGate _ranges = new(machine);
 
     // The term in which the entries that the gate remembers were proposed.
     private ulong _term;
@@ -90,7 +91,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     /// <summary>Monotonic time of the next <see cref="Tick"/>.</summary>
     public long NextDeadline => _cut.NextDeadline;
 
-    private bool HasTransactions => _preparingKeys.Count > 0 || machine.PreparedCount > 0;
+    private bool HasTransactions => _preparingKeys.Count > 0 || machine.PreparedCount > 0 || _ranges.HasPreparingRanges;
 
     /// <summary>Decides about a command that has been waiting since <paramref name="since"/>.</summary>
     public GateDecision Check(ReadOnlySpan<byte> command, long since)
@@ -109,17 +110,18 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
             return GateDecision.Wait;
         if (SettleTransactionCommand.TryReadCommand(command, group, out var vote) && WaitingVotes.ShouldKeep(vote))
             return GateDecision.Refuse;
-        _scope.Read(command);
+        ReadScope(command);
         var isTransaction = CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction;
         var isHeld = machine.ShouldDelayCommand(_scope, _endingKeys);
         // The transaction holds the keys itself: the first reply was lost, and the session knows the result.
-        if (isTransaction && isHeld && machine.HasVoted(command))
+        if (isTransaction && (isHeld || _scope.HasRanges) && machine.HasVoted(command))
             return GateDecision.Propose;
         // Read-only transactions share the lock on a key. A waiting writer blocks new readers, so readers cannot starve it.
         var mustWait = isHeld || (isTransaction
             && (IsReserved(_reservedKeys, _scope.Keys, since)
                 || IsReserved(_reservedKeys, _scope.Completions, since)
                 || IsReserved(_reservedPartitions, _scope.BatchPartitions, since)
+                || _ranges.IsReserved(since)
                 || (_scope.IsReadOnly && _scope.Keys.Exists(_waitingWriteKeys.Contains))));
         if (isTransaction && !PrepareTransactionCommand.CanWait(command))
             return mustWait ? GateDecision.Refuse : GateDecision.Propose;
@@ -143,6 +145,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         }
 
         Reserve(_reservedPartitions, _scope.Partitions, since);
+        _ranges.Reserve(since);
         return GateDecision.Wait;
     }
 
@@ -155,7 +158,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
             return;
         }
 
-        _scope.Read(command);
+        ReadScope(command);
         machine.WriteConflict(_scope, result);
     }
 
@@ -176,7 +179,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
             return true;
         if (machine.PreparedCount == 0)
             return false;
-        _scope.Read(read.Command.Span);
+        ReadScope(read.Command.Span);
         var isFirstCheck = read.WaitsSinceIndex == 0;
         // A transaction that completes a message does not hold its queue, but may have committed.
         var awaitsQueue = machine.IsQueueInTransaction(_scope, isFirstCheck ? ulong.MaxValue : read.WaitsSinceIndex);
@@ -188,10 +191,11 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         if (CommandEnvelope.Kind(read.Command.Span) == CommandKind.ReadTransaction
             && (areLater || ReadTransactionCommand.IsRepeated(read.Command.Span)))
             return false;
-        isOvertaken = areLater && (_scope.Keys.Count > 1 || (_scope.Partitions.Count > 0 && !isFirstCheck));
+        isOvertaken = areLater && (_scope.Keys.Count > 1 || _scope.HasRanges || (_scope.Partitions.Count > 0 && !isFirstCheck));
         if (isOvertaken)
             Reserve(_reservedKeys, _scope.Keys, read.WaitsSince);
         Reserve(_reservedPartitions, _scope.Partitions, read.WaitsSince);
+        _ranges.Reserve(read.WaitsSince);
         return true;
     }
 
@@ -200,7 +204,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     {
         if (machine.PreparedCount == 0)
             return _pause.MustReadWait(read);
-        _scope.Read(read);
+        ReadScope(read);
         return _pause.MustReadWait(read) || machine.ShouldDelayQuery(_scope) || machine.IsQueueInTransaction(_scope, ulong.MaxValue);
     }
 
@@ -224,6 +228,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         foreach (var partition in _scope.BatchPartitions)
             _preparingPartitions[partition] = index;
         _lastPreparing = index;
+        _ranges.OnVoteProposed(command, index);
         // While transactions overlap, the dictionary is never cleared. So the keys of applied entries are removed when
         // it has doubled.
         if (_preparingKeys.Count <= _maxPreparing)
@@ -244,6 +249,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
             return;
 
         ShouldRetryWaiting = true;
+        _ranges.OnApplied(index);
         while (_proposedEnds.TryPeek(out var ended) && ended.Index <= index)
             CountEnding(_proposedEnds.Dequeue().Transaction, -1);
         if (index >= _lastPreparing)
@@ -279,6 +285,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         ShouldRetryWaiting = false;
         _cut.OnRetry();
         _pause.OnRetry();
+        _ranges.OnRetry();
         WaitingVotes.OnRetry();
         _reservedKeys.Clear();
         _reservedPartitions.Clear();
@@ -318,10 +325,17 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         _term = core.Term;
         _cut.Reset();
         _pause.Reset();
+        _ranges.Reset();
         ClearPreparing();
         _endingKeys.Clear();
         _proposedEnds.Clear();
         ShouldRetryWaiting = true;
+    }
+
+    private void ReadScope(ReadOnlySpan<byte> command)
+    {
+        _scope.Read(command);
+        _ranges.Read(command, _scope);
     }
 
     private bool IsOutcomeQuery(ReadOnlySpan<byte> command) =>
@@ -333,7 +347,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     {
         var applied = machine.Applied.Index;
         Predicate<ulong> isPreparing = key => _preparingKeys.GetValueOrDefault(key) > applied;
-        return _scope.Keys.Exists(isPreparing) || _scope.AwaitedCompletions.Exists(isPreparing)
+        return _ranges.IsPreparing() || _scope.Keys.Exists(isPreparing) || _scope.AwaitedCompletions.Exists(isPreparing)
             || _scope.Partitions.Exists(partition => _preparingPartitions.GetValueOrDefault(partition) > applied);
     }
 

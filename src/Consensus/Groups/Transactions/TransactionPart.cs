@@ -3,6 +3,7 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 
@@ -14,6 +15,9 @@ internal sealed class TransactionPart : IDisposable
     private readonly PooledBuffer _batch = new();
     private readonly List<int> _conditions = [];
     private readonly List<int> _commands = [];
+
+    // The commands that require a range in all partitions.
+    private HashSet<int>? _ranges;
     private BatchBuilder _builder;
 
     private TransactionPart(IKeyRouter keys, PartitionRoute route, ulong hash, bool allOrNothing)
@@ -43,7 +47,7 @@ internal sealed class TransactionPart : IDisposable
     /// <param name="level">The feature level of the cluster.</param>
     /// <param name="parts">The parts, at least one.</param>
     /// <returns>
-    /// False if a command other than a delete concerns keys of several partitions, or all keys of a tenant with several
+    /// False if a command other than a delete or a range concerns keys of several partitions, or all keys of a tenant with several
     /// partitions.
     /// </returns>
     public static bool TrySplit(Operation transaction, int level, out List<TransactionPart> parts)
@@ -72,11 +76,26 @@ internal sealed class TransactionPart : IDisposable
             part.IsReadOnly = false;
         }
 
+        var copiedBytes = 0L;
         for (var i = 0; i < batch.CommandCount; i++)
         {
             BatchCommand.TryReadCommand(ref rest, out var kind, out var body);
             // Another thread may change the routes, so the part must get the route with which the keys were compared.
             var keys = new RequestKeys(transaction.RouterOfPart((int)batch.ConditionCount + i));
+            if (kind == CommandKind.RangeRequire && RangeRequireCommand.TryRead(body, out var range))
+            {
+                if (!range.Terms.HasOneTag)
+                {
+                    copiedBytes += RangeRequireCommand.GetCopiedBytes(range.From.Length + range.End.Length, keys.Router.Partitions);
+                    if (copiedBytes > RangeRequireCommand.MaxCopiedBytes || !batch.AllOrNothing)
+                        return false;
+                    AddRange(found, keys.Router, range, i);
+                    continue;
+                }
+
+                keys.TryAdd(range.From);
+            }
+
             var areTogether = true;
             foreach (var key in CommandTable.ReadKeys(kind, body))
                 areTogether &= keys.TryAdd(key);
@@ -112,9 +131,12 @@ internal sealed class TransactionPart : IDisposable
             foreach (var command in part._commands)
             {
                 var length = sizeof(uint) + (int)BinaryPrimitives.ReadUInt32LittleEndian(part.Result.AsSpan(at));
-                if (!results[command].IsEmpty)
+                ReadOnlyMemory<byte> own = part.Result.AsMemory(at, length);
+                if (!results[command].IsEmpty && part._ranges?.Contains(command) is true)
+                    own = JoinChanges(results[command], own.Span[(sizeof(uint) + CommandResult.HeadSize)..]);
+                else if (!results[command].IsEmpty)
                     AddDeleted(results[command].Span[sizeof(uint)..], part.Result.AsSpan(at + sizeof(uint)));
-                (results[command], groups[command]) = (part.Result.AsMemory(at, length), part.Route.Group);
+                (results[command], groups[command]) = (own, part.Route.Group);
                 at += length;
             }
         }
@@ -175,19 +197,61 @@ internal sealed class TransactionPart : IDisposable
         }
     }
 
+    /// <summary>Gives every partition the range with its own expected keys. If the routes change meanwhile, a part has an unknown route.</summary>
+    private static void AddRange(
+        Dictionary<(PartitionRoute, IKeyRouter?), TransactionPart> found, IKeyRouter router, RangeRequireCommand range, int number)
+    {
+        var (shares, partitions) = (new Dictionary<PartitionRoute, ExpectedKeys>(), router.Partitions);
+        for (var i = 0; i < partitions; i++)
+            shares.TryAdd(router.RouteOfPartition(i), new ExpectedKeys());
+        var isCurrent = partitions == router.Partitions;
+        var revisions = range.Revisions;
+        for (var keys = range.Keys; keys.TryReadBytes(out var key) && revisions.TryReadUInt64(out var revision);)
+        {
+            isCurrent &= shares.TryGetValue(router.RouteOf(router.HashOf(key)), out var share);
+            share?.Add(key, revision);
+        }
+
+        using var command = new PooledBuffer();
+        foreach (var (route, expected) in shares)
+        {
+            command.Clear();
+            RangeRequireCommand.Encode(command, range.Terms, range.From, range.End, expected);
+            expected.Dispose();
+            // The hash is needed only if this is the only partition, to which any hash leads.
+            var part = GetOrAdd(found, router, isCurrent ? route : PartitionRoute.Unknown, hash: 0, allOrNothing: true);
+            part._builder.Add(command.Span);
+            part._commands.Add(number);
+            (part._ranges ??= []).Add(number);
+        }
+    }
+
+    /// <summary>Appends the changes of a range in one more partition to its result, which begins with its length.</summary>
+    private static ReadOnlyMemory<byte> JoinChanges(ReadOnlyMemory<byte> result, ReadOnlySpan<byte> changes)
+    {
+        if (changes.IsEmpty)
+            return result;
+        byte[] joined = [.. result.Span, .. changes];
+        BinaryPrimitives.WriteInt32LittleEndian(joined, joined.Length - sizeof(uint));
+        return joined;
+    }
+
     /// <summary>Adds the number of keys that a delete has removed in other partitions to its result in one more.</summary>
     private static void AddDeleted(ReadOnlySpan<byte> others, Span<byte> result) =>
         BinaryPrimitives.WriteInt64LittleEndian(
             result[CommandResult.HeadSize..], new CommandResult(others).Number + new CommandResult(result).Number);
 
     private static TransactionPart GetOrAdd(
-        Dictionary<(PartitionRoute, IKeyRouter?), TransactionPart> found, in RequestKeys keys, bool allOrNothing)
+        Dictionary<(PartitionRoute, IKeyRouter?), TransactionPart> found, in RequestKeys keys, bool allOrNothing) =>
+        GetOrAdd(found, keys.Router, keys.Route, keys.Hash!.Value, allOrNothing);
+
+    private static TransactionPart GetOrAdd(
+        Dictionary<(PartitionRoute, IKeyRouter?), TransactionPart> found, IKeyRouter router, PartitionRoute route, ulong hash, bool allOrNothing)
     {
-        var route = keys.Route;
         // Unknown routes of different routers stay apart, because each router has to be refreshed.
-        var place = (route, route == PartitionRoute.Unknown ? keys.Router : null);
+        var place = (route, route == PartitionRoute.Unknown ? router : null);
         if (!found.TryGetValue(place, out var part))
-            found.Add(place, part = new TransactionPart(keys.Router, route, keys.Hash!.Value, allOrNothing));
+            found.Add(place, part = new TransactionPart(router, route, hash, allOrNothing));
         return part;
     }
 }

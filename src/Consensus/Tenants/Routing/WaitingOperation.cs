@@ -2,6 +2,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 
@@ -10,6 +11,9 @@ namespace RaftKv.Consensus.Tenants;
 /// <summary>An operation in a <see cref="PartitionQueue"/>. Under the router's lock.</summary>
 internal sealed class WaitingOperation(Operation operation)
 {
+    // True if a command of the batch requires a range in all partitions. Valid after the parts are read.
+    private bool _needsAllSlots;
+
     public Operation Operation => operation;
 
     /// <summary>The slot that has all its keys; null if a split has separated them, so that it runs as a transaction.</summary>
@@ -24,7 +28,7 @@ internal sealed class WaitingOperation(Operation operation)
     /// <summary>Returns the slots of its keys; null if one of its commands concerns several partitions, which no transaction can run.</summary>
     public List<PartitionSlot>? FindSlots(RouteTable table) =>
         Parts.TrueForAll(hashes => hashes.Select(table.SlotOf).Distinct().Count() == 1)
-            ? [.. Parts.Select(hashes => table.SlotOf(hashes[0])).Distinct()] : null;
+            ? [.. _needsAllSlots ? table.Slots : Parts.Select(hashes => table.SlotOf(hashes[0])).Distinct()] : null;
 
     /// <summary>A transaction can deal the keys of a delete out to their partitions, so each of them is a part.</summary>
     private static List<List<ulong>> PartsOf(CommandKind kind, ReadOnlySpan<byte> body)
@@ -52,7 +56,18 @@ internal sealed class WaitingOperation(Operation operation)
         for (var i = 0; i < batch.ConditionCount && BatchCommand.TryReadCondition(ref rest, out _, out var key, out _); i++)
             parts.Add([KeyPartitioner.HashOf(key)]);
         foreach (var (kind, command) in batch)
-            parts.AddRange(PartsOf(kind, command));
+        {
+            if (kind == CommandKind.RangeRequire && RangeRequireCommand.TryRead(command, out var range))
+            {
+                _needsAllSlots |= !range.Terms.HasOneTag;
+                parts.Add([KeyPartitioner.HashOf(range.From)]);
+            }
+            else
+            {
+                parts.AddRange(PartsOf(kind, command));
+            }
+        }
+
         return parts;
     }
 }

@@ -11,8 +11,15 @@ internal readonly ref struct ChangeFilter(ReadOnlySpan<byte> prefix, bool isWhol
 {
     private readonly ReadOnlySpan<byte> _prefix = prefix;
 
+    /// <summary>The least key that <see cref="Passes"/>.</summary>
+    public ReadOnlySpan<byte> From { get; init; }
+
+    /// <summary>The first key that is too great for <see cref="Passes"/>; empty if there is none.</summary>
+    public ReadOnlySpan<byte> End { get; init; }
+
     public bool Passes(ChangeKind kind, ReadOnlySpan<byte> key) =>
-        kind == ChangeKind.Cleared || (isWhole ? key.SequenceEqual(_prefix) : key.StartsWith(_prefix));
+        kind == ChangeKind.Cleared || ((isWhole ? key.SequenceEqual(_prefix) : key.StartsWith(_prefix))
+            && key.SequenceCompareTo(From) >= 0 && (End.IsEmpty || key.SequenceCompareTo(End) < 0));
 
     /// <summary>Appends an entry with the changes that pass the filter; nothing if there are none.</summary>
     public void Write(ulong revision, ReadOnlySpan<byte> changes, PooledBuffer into)

@@ -95,6 +95,22 @@ public sealed class ChangeHistory : IDisposable
         return changed;
     }
 
+    /// <summary>False if no key in a range of a served partition has changed after a log index. An empty end stands for no end.</summary>
+    internal bool MayHaveChanged(uint number, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end, ulong index, ref long bytesLeft)
+    {
+        if (index < _loadedAt)
+            return true;
+        foreach (var (changed, hasNewSettings) in _recent.After(index))
+        {
+            if (changed != number)
+                continue;
+            var filter = new ChangeFilter([], isWhole: false) { From = from, End = end };
+            return hasNewSettings || _histories[number].MayHaveChanged(index + _partitions.FindServed(number)!.Offset, filter, ref bytesLeft);
+        }
+
+        return false;
+    }
+
     /// <summary>Adds a written value of the current entry.</summary>
     internal void Put(uint partition, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value, ReadOnlySpan<byte> events)
     {

@@ -43,6 +43,9 @@ internal sealed record CommandDefinition(CommandKind Kind, CommandTraits Traits,
     /// <summary>True for the work on a queue, which goes on while transactions complete some of its messages.</summary>
     public bool PassesCompletions { get; init; }
 
+    /// <summary>True for the work on a lock. No range lists locks, so it goes on while a transaction holds a range around the lock's name.</summary>
+    public bool PassesRanges { get; init; }
+
     /// <summary>
     /// Returns the bytes that a command makes each replica read or write beside its own length. Null if its length is its cost.
     /// </summary>

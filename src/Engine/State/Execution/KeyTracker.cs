@@ -40,6 +40,9 @@ internal sealed class KeyTracker(KeyHolds holds)
     /// <summary>Bytes of the names of the recorded locks.</summary>
     public long LockBytes { get; private set; }
 
+    /// <summary>The ranges that commands have required; null if there is none.</summary>
+    public RangeSet? Ranges { get; private set; }
+
     /// <summary>Starts recording.</summary>
     /// <param name="since">Log time of an earlier read of the same keys; 0 if there was none.</param>
     public void Begin(long since = 0)
@@ -50,6 +53,7 @@ internal sealed class KeyTracker(KeyHolds holds)
         _queues.Clear();
         _queueBytes = 0;
         LockBytes = 0;
+        Ranges = null;
         (IsActive, ConflictingKey, IsPartitionWide, HasExpired, _since) = (true, null, false, false, since);
     }
 
@@ -85,6 +89,13 @@ internal sealed class KeyTracker(KeyHolds holds)
         if (isExclusive ? holds.IsHeld(hash) : holds.IsHidden(hash))
             ConflictingKey ??= hash;
         CollectionsMarshal.GetValueRefOrAddDefault(_keys, hash, out _) |= isExclusive;
+    }
+
+    /// <summary>Records a range into which no other request may write.</summary>
+    public void NoteRange(uint partition, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end)
+    {
+        if (IsActive)
+            (Ranges ??= new()).Add(partition, from, end);
     }
 
     /// <summary>Records that a lock was read, to use it or to change it.</summary>

@@ -210,7 +210,8 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         foreach (var queue in held.Transaction.Queues)
             RedeemReceipts(queue);
         if (isCommitted)
-            Add(_committed, new StoredTransaction(held.Transaction with { Keys = [], Locks = [], Growth = [], Queues = [] }, context.Index));
+            Add(_committed, new StoredTransaction(
+                held.Transaction with { Keys = [], Locks = [], Growth = [], Queues = [], Ranges = null }, context.Index));
         else
             Withdrawn.Add(vote);
     }
@@ -240,6 +241,40 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     /// <summary>Returns a transaction that holds the key, the same one on every replica.</summary>
     public VoteId FindHolder(ulong key) =>
         _prepared.Values.Where(h => h.Transaction.Holds(key)).MinBy(h => h.Vote)!.Transaction.Transaction;
+
+    /// <summary>Returns the hash of one such key for each transaction that writes keys in the ranges.</summary>
+    /// <param name="store">See <see cref="CostOf"/>.</param>
+    public IEnumerable<ulong> FindWritesIn(RangeSet ranges, IGroupState store)
+    {
+        foreach (var held in _prepared.Values)
+        {
+            foreach (var range in ranges.Ranges)
+            {
+                var key = held.Changes is { } changes ? range.FindChange(changes)?.Key : FindSavedKey(held.Transaction.Vote, range, store);
+                if (key is null)
+                    continue;
+                yield return HeldKey.HashOf(range.Partition, key);
+                break;
+            }
+        }
+    }
+
+    /// <summary>Records a conflict if a prepared transaction writes into the tracker's ranges, or holds a range around one of the changes.</summary>
+    public void NoteRangeConflict(IReadOnlyList<PreparedChange> changes)
+    {
+        if (context.Tracker.Ranges is null && context.Holds.RangeHolders.Count == 0)
+            return;
+        List<ulong> conflicts = context.Tracker.Ranges is { } ranges ? [.. FindWritesIn(ranges, state)] : [];
+        foreach (var holder in context.Holds.RangeHolders)
+        {
+            if (holder.Ranges!.Ranges.Any(range => range.FindChange(changes) is not null))
+                conflicts.Add(holder.Vote.HashOfRanges);
+        }
+
+        // Every replica must name the same conflict.
+        if (conflicts.Count > 0)
+            context.Tracker.NoteHash(conflicts.Min(), isExclusive: true);
+    }
 
     /// <summary>Returns the bytes of the changes of a transaction that is prepared.</summary>
     public long BytesOf(VoteId vote) => _prepared[(vote.Session, vote.Sequence)].Bytes;
@@ -440,6 +475,14 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         _value.Clear();
         transaction.Write(_value);
         return _value.Span;
+    }
+
+    private static byte[]? FindSavedKey(VoteId vote, HeldRange range, IGroupState store)
+    {
+        using var record = new PooledBuffer();
+        return store.TryGetNextKey(Prepared, KeyOf(vote, new PreparedChange(range.Partition, range.From, default, null)), exclusive: false, record)
+            && IsOf(vote, record.Span) && TryReadKey(record.Span, out var space, out var key) && space.Keyspace == Keyspace.User
+            && !range.EndsBefore(space.Partition, key) ? key.ToArray() : null;
     }
 
     private static bool IsOf(VoteId vote, ReadOnlySpan<byte> key) =>

@@ -34,6 +34,10 @@ internal readonly struct StoredRecords(IGroupState state, uint partition, bool i
     /// <summary>Returns the length of the value at a key; 0 if there is none.</summary>
     public long GetLength(ReadOnlySpan<byte> key) => key.Length > CommandLimits.KeyCeiling ? 0 : Math.Max(0, state.GetValueLength(_users, key));
 
+    /// <summary>Returns the cost of visiting the keys of a range. An empty end stands for no end.</summary>
+    public long GetWalkCost(ReadOnlySpan<byte> from, ReadOnlySpan<byte> end) => ElementOverhead
+        * Math.Min((end.IsEmpty ? state.Count(_users) : state.CountBelow(_users, end)) - state.CountBelow(_users, from), CommandLimits.AccessCeiling);
+
     /// <summary>Like <see cref="GetLength"/>, with the records of a large collection that is not too large for a copy.</summary>
     public long GetCopiedLength(ReadOnlySpan<byte> key) =>
         IsHeadOnDisk(key) ? CommandLimits.ValueCeiling + (CommandLimits.CopiedElementsCeiling * ElementOverhead)

@@ -39,6 +39,9 @@ public sealed class CommandScope
     /// <summary>True if the command changes none of the keys, so that transactions that only read them do not delay it.</summary>
     public bool IsReadOnly { get; private set; }
 
+    /// <summary>True if the command requires a range of keys: see <see cref="RangeScope"/>.</summary>
+    public bool HasRanges { get; private set; }
+
     /// <summary>Hash of a key that <see cref="Read"/> looks for; 0 for none.</summary>
     public ulong SearchedHash { get; init; }
 
@@ -54,6 +57,7 @@ public sealed class CommandScope
         Partitions.Clear();
         BatchPartitions.Clear();
         IsReadOnly = true;
+        HasRanges = false;
         if (command.Length < CommandEnvelope.Size)
             return;
         _isVote = CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction;
@@ -110,7 +114,9 @@ public sealed class CommandScope
             keys = read(body);
         }
 
-        if (keys.IsEmpty)
+        if (kind == CommandKind.RangeRequire)
+            HasRanges = true;
+        else if (keys.IsEmpty)
             Partitions.Add(partition);
         foreach (var key in keys)
             Add(partition, key, definition?.PassesCompletions == true);

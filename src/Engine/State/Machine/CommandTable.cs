@@ -117,6 +117,7 @@ public static class CommandTable
         GroupBatchCommand.Definition,
         PrepareTransactionCommand.Definition,
         ReadTransactionCommand.Definition,
+        RangeRequireCommand.Definition,
         EndTransactionsCommand.Definition,
         SettleTransactionCommand.Definition,
         FenceTransactionCommand.Definition,

@@ -25,6 +25,9 @@ internal sealed class KeyHolds
     /// <summary>Another thread may read this between two checks that no entry is being applied.</summary>
     public bool Any => _keys.Count > 0 || _partitions.Count > 0;
 
+    /// <summary>The transactions that hold ranges. Their order differs between replicas.</summary>
+    public List<PreparedTransaction> RangeHolders { get; } = [];
+
     /// <summary>True if a transaction holds the key, so that other requests may not change it.</summary>
     public bool IsHeld(ulong key) => _keys.ContainsKey(key);
 
@@ -52,6 +55,8 @@ internal sealed class KeyHolds
     /// <summary>Adds the keys of a transaction that the entry <paramref name="index"/> has prepared.</summary>
     public void Add(PreparedTransaction transaction, ulong index)
     {
+        if (transaction.Ranges is not null)
+            RangeHolders.Add(transaction);
         foreach (var key in transaction.Keys)
         {
             ref var held = ref CollectionsMarshal.GetValueRefOrAddDefault(_keys, key.Hash, out var exists);
@@ -73,6 +78,8 @@ internal sealed class KeyHolds
 
     public void Remove(PreparedTransaction transaction)
     {
+        if (transaction.Ranges is not null)
+            RangeHolders.Remove(transaction);
         foreach (var key in transaction.Keys)
         {
             if (key.IsExclusive)
@@ -101,6 +108,7 @@ internal sealed class KeyHolds
     public void Clear()
     {
         _keys.Clear();
+        RangeHolders.Clear();
         _partitions.Clear();
         Array.Clear(_guards);
         _hidden.Clear();

@@ -10,11 +10,15 @@ namespace RaftKv.Engine.State.Transactions;
 /// follow: number, then partition (4) and name (length, bytes) each. Groups below feature level 3 store no locks.
 /// From level 4 on, if it adds elements, their number (8) for each partition of the growth follows the locks, of which there may be none.
 /// Its queues follow those numbers to the end: partition (4) and keys (length, bytes) each.
+/// From level 5 on, its <see cref="RangeSet"/> can stand among them, with <see cref="RangesMark"/> in place of a partition.
 /// </summary>
 /// <param name="Vote">This group's vote.</param>
 /// <param name="Transaction">The vote of the transaction's home group, which identifies the transaction.</param>
 public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
 {
+    /// <summary>No partition has this number.</summary>
+    private const uint RangesMark = uint.MaxValue - 1;
+
     /// <summary>Votes of the other groups. Known only in the home group.</summary>
     public IReadOnlyList<VoteId> Others { get; init; } = [];
 
@@ -37,6 +41,9 @@ public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
     internal IReadOnlyList<PartitionGrowth> Growth { get; init; } = [];
 
     internal IReadOnlyList<UsedQueue> Queues { get; init; } = [];
+
+    /// <summary>Ranges into which no other request may write; null if there is none.</summary>
+    internal RangeSet? Ranges { get; init; }
 
     /// <summary>True if the home, or another group that this record names, meets a condition.</summary>
     public bool Involves(Func<uint, bool> isIncluded) => isIncluded(Transaction.Group) || Others.Any(vote => isIncluded(vote.Group));
@@ -74,7 +81,7 @@ public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
             into.WriteInt64(growth.Bytes);
         }
 
-        var hasElements = Queues.Count > 0 || Growth.Any(growth => growth.Elements != 0);
+        var hasElements = Ranges is not null || Queues.Count > 0 || Growth.Any(growth => growth.Elements != 0);
         if (Locks.Count == 0 && !hasElements)
             return;
         into.WriteInt64(LeaseTime);
@@ -87,6 +94,12 @@ public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
 
         foreach (var growth in hasElements ? Growth : [])
             into.WriteInt64(growth.Elements);
+        if (Ranges is not null)
+        {
+            into.WriteUInt32(RangesMark);
+            Ranges.Write(into);
+        }
+
         foreach (var queue in Queues)
         {
             into.WriteUInt32(queue.Partition);
@@ -134,16 +147,20 @@ public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
         }
 
         var queues = new List<UsedQueue>();
+        RangeSet? ranges = null;
         while (whole && !reader.AtEnd)
         {
             whole &= reader.TryReadUInt32(out var partition) & reader.TryReadBytes(out var names);
-            queues.Add(new UsedQueue(partition, names.ToArray()));
+            if (partition == RangesMark)
+                ranges = RangeSet.Read(names);
+            else
+                queues.Add(new UsedQueue(partition, names.ToArray()));
         }
 
         Invariant.That(whole && reader.AtEnd, $"the record of vote {vote} is damaged");
         return new PreparedTransaction(vote, transaction)
         {
-            Since = since, Others = others, Keys = keys, Growth = growth, Locks = locks, LeaseTime = leaseTime, Queues = queues,
+            Since = since, Others = others, Keys = keys, Growth = growth, Locks = locks, LeaseTime = leaseTime, Queues = queues, Ranges = ranges,
         };
     }
 }

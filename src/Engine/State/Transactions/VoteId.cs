@@ -14,6 +14,9 @@ public readonly record struct VoteId(uint Group, ulong Session, ulong Sequence)
     /// <summary>Encoded size.</summary>
     internal const int Size = 20;
 
+    /// <summary>The hash that stands for the vote's ranges among its held keys. Persisted.</summary>
+    internal ulong HashOfRanges => (Session * 0x9E3779B97F4A7C15) ^ (Sequence * 0xC4CEB9FE1A85EC53);
+
     public override string ToString() => $"{Group}-{Session}-{Sequence}";
 
     internal void Write(PooledBuffer into)

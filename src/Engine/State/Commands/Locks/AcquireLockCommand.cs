@@ -18,6 +18,7 @@ public readonly ref struct AcquireLockCommand : IRecordCommand<AcquireLockComman
     internal static CommandDefinition Definition { get; } =
         CommandDefinition.ForRecord<AcquireLockCommand>(CommandKind.AcquireLock, CommandTraits.ChangesSeveral) with
         {
+            PassesRanges = true,
             ForClients = CommandDefinition.IsWellFormed<AcquireLockCommand>,
         };
 

@@ -18,6 +18,7 @@ public readonly ref struct ReleaseLockCommand : IRecordCommand<ReleaseLockComman
     internal static CommandDefinition Definition { get; } =
         CommandDefinition.ForRecord<ReleaseLockCommand>(CommandKind.ReleaseLock, CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace) with
         {
+            PassesRanges = true,
             ForClients = static (ref _, body) => TryRead(body, out var command) && command.Owner.Length <= AcquireLockCommand.MaxOwnerBytes,
         };
 

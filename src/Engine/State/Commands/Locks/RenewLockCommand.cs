@@ -15,6 +15,7 @@ public readonly ref struct RenewLockCommand : IRecordCommand<RenewLockCommand>
     internal static CommandDefinition Definition { get; } =
         CommandDefinition.ForRecord<RenewLockCommand>(CommandKind.RenewLock, CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace) with
         {
+            PassesRanges = true,
             ForClients = static (ref _, body) => TryRead(body, out var command) && command.Owner.Length <= AcquireLockCommand.MaxOwnerBytes,
         };
 

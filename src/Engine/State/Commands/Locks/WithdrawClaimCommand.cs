@@ -19,6 +19,7 @@ public readonly ref struct WithdrawClaimCommand : IRecordCommand<WithdrawClaimCo
     internal static CommandDefinition Definition { get; } =
         CommandDefinition.ForRecord<WithdrawClaimCommand>(CommandKind.WithdrawClaim, CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace) with
         {
+            PassesRanges = true,
             ForClients = CommandDefinition.IsWellFormed<WithdrawClaimCommand>,
         };
 

@@ -55,7 +55,7 @@ public static class ListTransactionsCommand
         {
             bytes.Clear();
             // The list of held keys can be long, and their hashes help no reader.
-            (transaction with { Keys = [], Locks = [] }).Write(bytes);
+            (transaction with { Keys = [], Locks = [], Ranges = null }).Write(bytes);
             context.Reply.Buffer.WriteUInt32((uint)bytes.Length);
             transaction.Vote.Write(context.Reply.Buffer);
             context.Reply.Buffer.Write(bytes.Span);

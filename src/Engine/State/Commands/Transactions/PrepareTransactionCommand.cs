@@ -88,6 +88,10 @@ public readonly ref struct PrepareTransactionCommand
         var hasSucceeded = batches.TryRun(context);
         context.Tracker.End();
         var (changes, growth) = context.Staged.End();
+        if (hasSucceeded)
+            context.Prepared.NoteRangeConflict(changes);
+        if (context.Tracker.Ranges is not null)
+            context.Tracker.NoteHash(context.Request.HashOfRanges, isExclusive: false);
         var isRefused = context.Tracker.ConflictingKey is not null || context.Tracker.IsPartitionWide;
         if (isRefused && changes.Exists(c => c.SavedLength is not null))
             context.Records.RollBack();
@@ -122,6 +126,7 @@ public readonly ref struct PrepareTransactionCommand
             Since = context.Time,
             Others = command.Others,
             Keys = context.Tracker.Keys(),
+            Ranges = context.Tracker.Ranges,
             Locks = context.Level >= 3 ? context.Tracker.Locks() : [],
             Queues = context.Tracker.Queues(),
             LeaseTime = context.Locks.Now,

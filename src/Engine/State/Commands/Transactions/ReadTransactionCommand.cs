@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.State.Transactions;
 
 namespace RaftKv.Engine.State.Commands.Transactions;
 
@@ -24,6 +25,9 @@ public static class ReadTransactionCommand
 
     /// <summary>Bytes before the batches.</summary>
     public const int HeadSize = 16;
+
+    /// <summary>Bytes of the change history after which a search gives up, and reports a change.</summary>
+    private const long MaxSearchedBytes = 1 << 20;
 
     public static void Encode(PooledBuffer into, ulong index, long time, IReadOnlyList<(uint Partition, ReadOnlyMemory<byte> Batch)> batches)
     {
@@ -59,12 +63,13 @@ public static class ReadTransactionCommand
         // The partition may have moved since the first read. The result already tells that.
         if (context.Meter.IsExceeded || (!isWhole && !context.Tracker.HasConflict))
             return true;
+        context.Prepared.NoteRangeConflict([]);
         if (context.Tracker.HasConflict || context.Tracker.IsPartitionWide)
         {
             context.Reply.Buffer.Clear();
             context.Reply.Write(context.Tracker.HasConflict ? ResultStatus.Conflict : ResultStatus.DifferentPartitions);
         }
-        else if (index != 0 && !context.Tracker.HasExpired && !context.Tracker.Keys()
+        else if (index != 0 && !context.Tracker.HasExpired && !MayHaveChanged(context, context.Tracker.Ranges, index) && !context.Tracker.Keys()
             .Any(key => context.Records.KeyChanges.HasChanged(key.Hash, index)))
         {
             context.Reply.Buffer.Clear();
@@ -77,5 +82,18 @@ public static class ReadTransactionCommand
         }
 
         return true;
+    }
+
+    /// <summary>A key that came and went between two passes leaves a trace only in the change history.</summary>
+    private static bool MayHaveChanged(CommandContext context, RangeSet? ranges, ulong index)
+    {
+        var bytesLeft = MaxSearchedBytes;
+        foreach (var range in ranges?.Ranges ?? [])
+        {
+            if (context.Records.History.MayHaveChanged(range.Partition, range.From, range.End, index, ref bytesLeft))
+                return true;
+        }
+
+        return false;
     }
 }
