@@ -324,6 +324,15 @@ public enum CommandKind : byte
     [SinceLevel(4)]
     QueueRedeem = 205,
 
+    [SinceLevel(5)]
+    QueuePost = 206,
+
+    [SinceLevel(5)]
+    QueueCancel = 207,
+
+    [SinceLevel(5)]
+    SetWallLead = 208,
+
     // Singletons, schedules, the cache and pools of workers: 210 to 219
     [SinceLevel(4)]
     PutBeyondQuota = 210,

@@ -62,8 +62,8 @@ public sealed class ClientPortTests : IAsyncLifetime
             + "QueuePeek ReadTenure SampleKeys Scan SortedSetGet SortedSetRange StreamRange Watch";
         const string Writes = "AcquireLock AcquireLockBeyondQuota CompareAndSet Custom Delete DeleteListed "
             + "ElementPut ElementRemove Expire HashIncrement "
-            + "Increment ListPop ListPush OpenSession Put PutBeyondQuota QueueAdd QueueAddBeyondQuota QueueClear "
-            + "QueueComplete QueueDeadLetter QueueExchange QueueMove QueueRemove QueueSettle QueueTake QueueWork "
+            + "Increment ListPop ListPush OpenSession Put PutBeyondQuota QueueAdd QueueAddBeyondQuota QueueCancel QueueClear "
+            + "QueueComplete QueueDeadLetter QueueExchange QueueMove QueuePost QueueRemove QueueSettle QueueTake QueueWork "
             + "ReleaseLock RenewLock ResolveOutcome SetGuard SortedSetAdd SortedSetRemove SortedSetRemoveRange "
             + "StreamAdd TakePermits WithdrawClaim";
         using var writer = await CreateTenantAsync("a");

@@ -57,6 +57,7 @@ internal static class LargestCommands
         or CommandKind.CompareStates or CommandKind.SetFeatureLevel or CommandKind.SetPartition or CommandKind.DropPartition
         or CommandKind.BeginExport or CommandKind.BeginImport or CommandKind.Pause or CommandKind.Replace or CommandKind.SampleKeys
         or CommandKind.WatchGroup or CommandKind.DeleteListed or CommandKind.FenceTransaction
+        or CommandKind.QueueCancel or CommandKind.SetWallLead
         or CommandKind.QueueRemove or CommandKind.QueueComplete or CommandKind.ConfirmResults or CommandKind.SetMemoryCeiling
         // Other threads read the frozen state of a cut.
         or CommandKind.Cut or CommandKind.ResumeCut or CommandKind.UpdateCut or CommandKind.DescribeCut or CommandKind.SummarizeCut
@@ -167,6 +168,7 @@ internal static class LargestCommands
 
     private static CommandSample? OfQueues(CommandKind kind) => kind switch
     {
+        CommandKind.QueuePost => new(QueueDriver.Post(new string('v', LongestValue), mode: PostMode.Plain)),
         CommandKind.QueueAdd or CommandKind.QueueAddBeyondQuota => new(As(kind, QueueDriver.Add(new string('v', LongestValue)))),
         CommandKind.QueueTake => On(Messages, QueueDriver.Take(QueueTakeCommand.MaxSteps, attempts: 0)),
         CommandKind.QueueBrowse => On(Messages, into => QueueBrowseCommand.Encode(into, "q"u8, QueueBrowseCommand.MaxCount, 1_000, [])),

@@ -19,6 +19,11 @@ internal static class QueueDriver
     public static Action<PooledBuffer> Add(string value, long delay = 0, string id = "") =>
         into => QueueAddCommand.Encode(into, QueueKeys.Encode("q"u8), Bytes(value), delay, Bytes(id));
 
+    public static Action<PooledBuffer> Post(string value, long delay = 0, string id = "", PostMode mode = PostMode.Shared) =>
+        into => QueuePostCommand.Encode(into, mode, QueueKeys.Encode("q"u8), Bytes(value), delay, Bytes(id));
+
+    public static Action<PooledBuffer> Cancel(string id) => into => QueueCancelCommand.Encode(into, QueueKeys.Encode("q"u8), Bytes(id));
+
     public static Action<PooledBuffer> Take(int count, int steps = QueueTakeCommand.MaxSteps, int attempts = 2) =>
         into => QueueTakeCommand.Encode(into, QueueKeys.Encode("q"u8, "d"u8), count, steps, attempts, Lease, "late"u8);
 

@@ -34,6 +34,7 @@ internal sealed class Replica : IReplicaAccess
     private readonly SnapshotReceiver _snapshotReceiver;
     private readonly ExpiryProposer _expiryProposer;
     private readonly FeatureLevelProposer _levelProposer;
+    private readonly WallLeadProposer _wallLeadProposer;
     private readonly StateComparer _stateComparer;
     private readonly ReplicaChanges _replicaChanges;
     private readonly OutageReporter _outages;
@@ -82,6 +83,7 @@ internal sealed class Replica : IReplicaAccess
         _snapshotReceiver = new SnapshotReceiver(this, context);
         _expiryProposer = new ExpiryProposer(this, context.Queue, context.Health, _outages);
         _levelProposer = new FeatureLevelProposer(this, context.Host);
+        _wallLeadProposer = new WallLeadProposer(this, context.WallClocks, _outages);
         _stateComparer = new StateComparer(this);
         _replicaChanges = new ReplicaChanges(this, context);
         _leaderSearch = new LeaderSearch(this, context);
@@ -188,7 +190,7 @@ internal sealed class Replica : IReplicaAccess
             next = Math.Min(Math.Min(next, Backlog.NextDeadline), Math.Min(Gate.NextDeadline, Cuts.NextDeadline));
             if (Halt is not null || IsBusy)
                 return next;
-            next = Math.Min(next, _expiryProposer.NextDeadline(_context.Now));
+            next = Math.Min(next, Math.Min(_expiryProposer.NextDeadline(_context.Now), _wallLeadProposer.NextDeadline));
             return Math.Min(next, Math.Min(_levelProposer.NextDeadline, _stateComparer.NextDeadline));
         }
     }
@@ -677,6 +679,7 @@ internal sealed class Replica : IReplicaAccess
         {
             _expiryProposer.ProposeIfDue(now);
             _levelProposer.ProposeIfDue(now);
+            _wallLeadProposer.ProposeIfDue(now);
             _stateComparer.ProposeIfDue(now);
         }
 

@@ -114,7 +114,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         var isTransaction = CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction;
         var isHeld = machine.ShouldDelayCommand(_scope, _endingKeys);
         // The transaction holds the keys itself: the first reply was lost, and the session knows the result.
-        if (isTransaction && (isHeld || _scope.HasRanges) && machine.HasVoted(command))
+        if (isTransaction && (isHeld || _scope.HasRanges || _scope.Completions.Count > 0) && machine.HasVoted(command))
             return GateDecision.Propose;
         // Read-only transactions share the lock on a key. A waiting writer blocks new readers, so readers cannot starve it.
         var mustWait = isHeld || (isTransaction

@@ -43,6 +43,12 @@ internal sealed record CommandDefinition(CommandKind Kind, CommandTraits Traits,
     /// <summary>True for the work on a queue, which goes on while transactions complete some of its messages.</summary>
     public bool PassesCompletions { get; init; }
 
+    /// <summary>Tells whether the vote for a body adds a message without holding its queue. Null if no vote does.</summary>
+    public Predicate<ReadOnlySpan<byte>>? SharesQueue { get; init; }
+
+    /// <summary>Lists the hashes of the ids that a body adds or cancels, given the hash of its first key. Null if it names no ids.</summary>
+    public Action<ReadOnlySpan<byte>, ulong, List<ulong>>? ListQueueIds { get; init; }
+
     /// <summary>True for the work on a lock. No range lists locks, so it goes on while a transaction holds a range around the lock's name.</summary>
     public bool PassesRanges { get; init; }
 

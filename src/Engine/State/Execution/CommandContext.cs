@@ -124,6 +124,8 @@ internal sealed class CommandContext : IDisposable
 
     public MemoryCeiling MemoryCeiling { get; } = new();
 
+    public WallLead WallLead { get; } = new();
+
     public ulong Term { get; set; }
 
     /// <summary>Index of the latest entry whose application has begun. Any thread reads it. It lies apart from the fields of a local get.</summary>

@@ -50,6 +50,13 @@ internal sealed class CommandMeter(SlicedState work)
         (_passedBytes, LongestRead, _longestWrite, MaxMemory) = (0, 0, 0, long.MaxValue);
     }
 
+    /// <summary>Makes room for the next step of a commit, which no ceiling may refuse. The ceilings have limited its vote.</summary>
+    public void Renew()
+    {
+        if (!HasRoom && !IsExceeded)
+            Reset();
+    }
+
     /// <summary>True if the memory ceiling allows so much further work.</summary>
     public bool HasMemoryFor(long readBytes, long writtenBytes, long accesses) =>
         MemoryCeiling.Estimate(readBytes, writtenBytes, accesses) <= MemoryLeft;

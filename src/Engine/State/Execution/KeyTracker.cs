@@ -70,6 +70,30 @@ internal sealed class KeyTracker(KeyHolds holds)
             _queueBytes += keys.Length;
     }
 
+    /// <summary>Records the number and the id of a new message. Returns false if the vote has too many queues.</summary>
+    public bool TryReserve(uint partition, ReadOnlySpan<byte> keys, ReadOnlySpan<byte> id, QueueReservation reserved)
+    {
+        NoteQueue(partition, keys);
+        var queue = new UsedQueue(partition, keys.ToArray());
+        if (!_queues.TryGetValue((partition, queue.Hash), out var noted))
+            return false;
+        _queues[(partition, queue.Hash)] = queue with { Reserved = QueueReservation.Merge(noted.Reserved, reserved) };
+        if (!id.IsEmpty)
+            NoteHash(UsedQueue.HashOfId(queue.Hash, id), isExclusive: true);
+        return true;
+    }
+
+    /// <summary>Records a key that the end of the transaction changes, although the vote does not hold it.</summary>
+    public void NoteAddition(uint partition, ReadOnlySpan<byte> key)
+    {
+        var hash = HeldKey.HashOf(partition, key);
+        RequireFree(hash);
+        NoteHash(UsedQueue.CompletionsOf(hash), isExclusive: false);
+        NoteHash(UsedQueue.AdditionsOf(hash), isExclusive: false);
+    }
+
+    public QueueReservation? FindReserved(uint partition, ulong queue) => _queues.TryGetValue((partition, queue), out var own) ? own.Reserved : null;
+
     public UsedQueue[] Queues() => [.. _queues.Values];
 
     /// <summary>Records a key that a command reads or writes.</summary>
@@ -86,6 +110,7 @@ internal sealed class KeyTracker(KeyHolds holds)
     /// <inheritdoc cref="NoteKey"/>
     public void NoteHash(ulong hash, bool isExclusive)
     {
+        RequireFree(UsedQueue.AdditionsOf(hash));
         if (isExclusive ? holds.IsHeld(hash) : holds.IsHidden(hash))
             ConflictingKey ??= hash;
         CollectionsMarshal.GetValueRefOrAddDefault(_keys, hash, out _) |= isExclusive;
@@ -118,4 +143,10 @@ internal sealed class KeyTracker(KeyHolds holds)
 
     /// <summary>Returns the recorded keys, each once, in the same order on every replica.</summary>
     public HeldKey[] Keys() => [.. _keys.OrderBy(k => k.Key).Select(k => new HeldKey(k.Key, k.Value))];
+
+    private void RequireFree(ulong hash)
+    {
+        if (holds.IsHeld(hash))
+            ConflictingKey ??= hash;
+    }
 }

@@ -58,10 +58,13 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         bool IsAdded)> _changes = [];
 
     // By UsedQueue.Completions: the entries that have prepared transactions with it.
-    private readonly Dictionary<ulong, List<ulong>> _queueUses = [];
+    private readonly Dictionary<ulong, List<(ulong Index, QueueReservation? Reserved)>> _queueUses = [];
 
     // Elements that the present commit has written, by partition.
     private readonly SortedList<uint, (long Count, long Bytes)> _writtenElements = [];
+
+    // The new messages of the present commit, by the hash of each queue with a reservation.
+    private readonly Dictionary<(uint Partition, ulong Hash), List<byte[]>> _parcels = [];
     private readonly PooledBuffer _key = new();
     private readonly PooledBuffer _value = new();
     private long _bytes;
@@ -198,6 +201,9 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         context.Work.Expect(held.Transaction.Keys.Count + ((long)SlicedState.ChangeWork * (held.Changes?.Count ?? 0)));
         Remove(_prepared, held);
         _writtenElements.Clear();
+        _parcels.Clear();
+        foreach (var queue in held.Transaction.Queues.Where(static queue => queue.Reserved is not null))
+            _parcels[(queue.Partition, queue.Hash)] = [];
         foreach (var change in isCommitted ? held.Changes ?? [] : [])
             Write(change);
         if (held.IsSaved)
@@ -208,7 +214,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         foreach (var used in held.Transaction.Locks)
             context.Locks.Extend(new Space(used.Partition, Keyspace.User), used.Name, context.Locks.Now - held.Transaction.LeaseTime);
         foreach (var queue in held.Transaction.Queues)
-            RedeemReceipts(queue);
+            EndUseOf(queue);
         if (isCommitted)
             Add(_committed, new StoredTransaction(
                 held.Transaction with { Keys = [], Locks = [], Growth = [], Queues = [], Ranges = null }, context.Index));
@@ -231,11 +237,21 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     {
         foreach (var key in completions)
         {
-            if (_queueUses.TryGetValue(key, out var indexes) && indexes.Min() <= index)
+            if (_queueUses.TryGetValue(key, out var uses) && uses.Min(static use => use.Index) <= index)
                 return true;
         }
 
         return false;
+    }
+
+    /// <summary>Returns the numbers that votes have reserved in a queue of the selected partition. The present vote counts too.</summary>
+    public QueueReservation? FindReserved(ReadOnlySpan<byte> due)
+    {
+        var hash = HeldKey.HashOf(context.PartitionNumber, due);
+        var all = context.MayWrite && context.Staged.IsActive ? context.Tracker.FindReserved(context.PartitionNumber, hash) : null;
+        foreach (var (_, reserved) in CollectionsMarshal.AsSpan(_queueUses.GetValueOrDefault(UsedQueue.CompletionsOf(hash))))
+            all = QueueReservation.Merge(all, reserved);
+        return all;
     }
 
     /// <summary>Returns a transaction that holds the key, the same one on every replica.</summary>
@@ -251,9 +267,11 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
             foreach (var range in ranges.Ranges)
             {
                 var key = held.Changes is { } changes ? range.FindChange(changes)?.Key : FindSavedKey(held.Transaction.Vote, range, store);
-                if (key is null)
+                var isParcel = !UsedQueue.QueueOfParcel(key).IsEmpty;
+                var adds = held.Transaction.Queues.Any(queue => queue.Reserved is not null && (isParcel || queue.AddsTo(range)));
+                if (key is null && !adds)
                     continue;
-                yield return HeldKey.HashOf(range.Partition, key);
+                yield return adds ? UsedQueue.ParcelsOf(held.Transaction.Vote) : HeldKey.HashOf(range.Partition, key);
                 break;
             }
         }
@@ -265,9 +283,10 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         if (context.Tracker.Ranges is null && context.Holds.RangeHolders.Count == 0)
             return;
         List<ulong> conflicts = context.Tracker.Ranges is { } ranges ? [.. FindWritesIn(ranges, state)] : [];
+        var queues = context.Tracker.Queues();
         foreach (var holder in context.Holds.RangeHolders)
         {
-            if (holder.Ranges!.Ranges.Any(range => range.FindChange(changes) is not null))
+            if (holder.Ranges!.Ranges.Any(range => range.FindChange(changes) is not null || queues.Any(queue => queue.AddsTo(range))))
                 conflicts.Add(holder.Vote.HashOfRanges);
         }
 
@@ -338,7 +357,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     {
         table.Add(stored.Vote, stored);
         foreach (var queue in stored.Transaction.Queues)
-            (CollectionsMarshal.GetValueRefOrAddDefault(_queueUses, queue.Completions, out _) ??= []).Add(stored.Index);
+            (CollectionsMarshal.GetValueRefOrAddDefault(_queueUses, queue.Completions, out _) ??= []).Add((stored.Index, queue.Reserved));
         _bytes += stored.MemoryBytes;
         _unsavedChanges += stored.UnsavedChanges;
         if (table == _prepared)
@@ -352,7 +371,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         table.Remove(stored.Vote);
         foreach (var queue in stored.Transaction.Queues)
         {
-            if (_queueUses[queue.Completions] is var uses && uses.Remove(stored.Index) && uses.Count == 0)
+            if (_queueUses[queue.Completions] is var uses && uses.Remove((stored.Index, queue.Reserved)) && uses.Count == 0)
                 _queueUses.Remove(queue.Completions);
         }
 
@@ -378,6 +397,13 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     /// </summary>
     private void Write(PreparedChange change)
     {
+        if (change is { IsElement: false, Value: { } parcel } && UsedQueue.QueueOfParcel(change.Key) is [_, ..] due
+            && _parcels.TryGetValue((change.Partition, HeldKey.HashOf(change.Partition, due)), out var parcels))
+        {
+            parcels.Add(parcel);
+            return;
+        }
+
         context.Locks.ForgetWaits(change.Space, change.Key);
         // Entries never write a record that is already expired.
         var isExpired = change.Value is not null && context.Keys.IsExpired(change.Header);
@@ -394,13 +420,31 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         }
     }
 
-    private void RedeemReceipts(UsedQueue queue)
+    private void EndUseOf(UsedQueue queue)
+    {
+        // An aborted reservation has one empty parcel.
+        if (_parcels.Remove((queue.Partition, queue.Hash), out var parcels))
+        {
+            foreach (var parcel in parcels.DefaultIfEmpty([]))
+            {
+                context.Meter.Renew();
+                Redeem(queue, parcel);
+            }
+        }
+
+        Redeem(queue, null);
+    }
+
+    /// <param name="parcel">Null for the receipts of the queue.</param>
+    private void Redeem(UsedQueue queue, byte[]? parcel)
     {
         var (partition, isKnown, length) = (context.Partition, context.IsPartitionKnown, context.Reply.Buffer.Length);
         if (!context.Meter.HasRoom || !context.TrySelectPartition(queue.Partition))
             return;
         _value.Clear();
         _value.WriteBytes(queue.Keys);
+        if (parcel is not null)
+            _value.WriteBytes(parcel);
         context.RunInBatch(CommandKind.QueueRedeem, _value.Span);
         context.Reply.Buffer.SetLength(length);
         context.SelectPartition(partition, isKnown);

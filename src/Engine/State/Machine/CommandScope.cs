@@ -12,7 +12,7 @@ namespace RaftKv.Engine.State.Machine;
 /// <remarks>
 /// Invariant: it contains every user key that the command's entry may change, unless a transaction cannot hold the key. Test:
 /// <c>ScopeProperties</c>. Keys that are removed because they expire or their lease ends are not included: that removal skips held keys.
-/// The same holds for the receipts of a queue, and for the queue when the end of a transaction redeems them.
+/// The same holds for the receipts of a queue, and for the queue when the end of a transaction redeems them or adds its messages.
 /// </remarks>
 public sealed class CommandScope
 {
@@ -23,11 +23,11 @@ public sealed class CommandScope
 
     /// <summary>
     /// <see cref="UsedQueue.CompletionsOf"/> for each key, because any of them may be a queue. The work on a queue adds none: it need not wait
-    /// for transactions that complete messages.
+    /// for transactions that add or complete messages. The list also has the other hashes that must be free, but that the command does not hold.
     /// </summary>
     public List<ulong> AwaitedCompletions { get; } = [];
 
-    /// <summary><see cref="UsedQueue.CompletionsOf"/> for the queues of which a vote completes a message.</summary>
+    /// <summary><see cref="UsedQueue.CompletionsOf"/> for the queues of which a vote adds or completes a message.</summary>
     public List<ulong> Completions { get; } = [];
 
     /// <summary>Partitions of which the command uses all keys.</summary>
@@ -80,8 +80,21 @@ public sealed class CommandScope
         Keys.Add(hash);
         if (!passesCompletions)
             AwaitedCompletions.Add(UsedQueue.CompletionsOf(hash));
+        else if (_isVote)
+            AwaitedCompletions.Add(UsedQueue.AdditionsOf(hash));
         if (hash == SearchedHash)
             FoundKey = key.ToArray();
+    }
+
+    private void AddSharedQueue(uint partition, CommandKeys keys)
+    {
+        foreach (var key in keys)
+        {
+            var hash = HeldKey.HashOf(partition, key);
+            AwaitedCompletions.Add(hash);
+            Completions.Add(UsedQueue.CompletionsOf(hash));
+            Completions.Add(UsedQueue.AdditionsOf(hash));
+        }
     }
 
     private void Add(uint partition, in BatchCommand batch)
@@ -107,6 +120,17 @@ public sealed class CommandScope
         RequiredCommand.Unwrap(ref kind, ref body);
         var definition = CommandTable.Find(kind);
         var keys = CommandTable.ReadKeys(kind, body);
+        if (definition?.ListQueueIds is { } listIds && keys.GetEnumerator() is var due && due.MoveNext())
+        {
+            var isShared = _isVote && definition.SharesQueue?.Invoke(body) == true;
+            listIds(body, HeldKey.HashOf(partition, due.Current), isShared ? Keys : AwaitedCompletions);
+            if (isShared)
+            {
+                AddSharedQueue(partition, keys);
+                return;
+            }
+        }
+
         if (_isVote && definition?.ReadVoteKeys is { } read)
         {
             if (keys.GetEnumerator() is var queue && queue.MoveNext())

@@ -100,6 +100,9 @@ public sealed partial class StateMachine : IDisposable
 
     public long MemoryCeilingBytes => _context.MemoryCeiling.Bytes;
 
+    /// <inheritdoc cref="Execution.WallLead"/>
+    public long WallLead => _context.WallLead.Milliseconds;
+
     /// <summary>Cuts that this replica has open.</summary>
     public GroupCuts Cuts => _context.Cuts;
 
@@ -343,6 +346,7 @@ public sealed partial class StateMachine : IDisposable
     {
         _context.GroupLevel.Load();
         _context.MemoryCeiling.Load(State);
+        _context.WallLead.Load(State);
         _context.Cuts.Load();
         _context.Hash.Load();
         _partitions.Load(State);

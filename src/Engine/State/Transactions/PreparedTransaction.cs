@@ -9,7 +9,7 @@ namespace RaftKv.Engine.State.Transactions;
 /// (number, then partition (4), keys (8), bytes (8) each). If it holds locks, the time of the lease clock (8) and the locks
 /// follow: number, then partition (4) and name (length, bytes) each. Groups below feature level 3 store no locks.
 /// From level 4 on, if it adds elements, their number (8) for each partition of the growth follows the locks, of which there may be none.
-/// Its queues follow those numbers to the end: partition (4) and keys (length, bytes) each.
+/// Its queues follow those numbers to the end: partition (4) and <see cref="UsedQueue.Encode"/> (length, bytes) each.
 /// From level 5 on, its <see cref="RangeSet"/> can stand among them, with <see cref="RangesMark"/> in place of a partition.
 /// </summary>
 /// <param name="Vote">This group's vote.</param>
@@ -103,7 +103,7 @@ public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
         foreach (var queue in Queues)
         {
             into.WriteUInt32(queue.Partition);
-            into.WriteBytes(queue.Keys);
+            into.WriteBytes(queue.Encode());
         }
     }
 
@@ -154,7 +154,7 @@ public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
             if (partition == RangesMark)
                 ranges = RangeSet.Read(names);
             else
-                queues.Add(new UsedQueue(partition, names.ToArray()));
+                queues.Add(UsedQueue.Read(partition, names));
         }
 
         Invariant.That(whole && reader.AtEnd, $"the record of vote {vote} is damaged");

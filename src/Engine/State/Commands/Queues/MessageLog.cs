@@ -12,10 +12,10 @@ internal readonly struct MessageLog(CommandContext context, QueueElements elemen
     // The leases that the command has read or changed.
     private readonly List<RangeLease> _leases = [];
 
-    public void Append(ulong sequence, ReadOnlySpan<byte> id, ReadOnlySpan<byte> value)
+    public void Append(in MessagePlace place, ReadOnlySpan<byte> id, ReadOnlySpan<byte> value)
     {
-        var isApart = value.Length > LoggedMessage.MaxInlineValue;
-        var message = new LoggedMessage { AddedAt = context.Time - elements.Shift, Origin = context.Time, Id = id, IsApart = isApart, Value = value };
+        var (sequence, isApart) = (place.Sequence, value.Length > LoggedMessage.MaxInlineValue);
+        var message = new LoggedMessage { AddedAt = place.AddedAt, Origin = place.Origin, Id = id, IsApart = isApart, Value = value };
         elements.Put(Of(stackalloc byte[MaxFixed], Log, sequence), message.Encode(context.Scratch));
         if (isApart)
         {
@@ -23,7 +23,7 @@ internal readonly struct MessageLog(CommandContext context, QueueElements elemen
             head.HasLongValues = true;
         }
 
-        if (head.Waiting++ == 0)
+        if (head.Waiting++ == 0 || sequence < head.Cursor)
             head.Cursor = sequence;
     }
 

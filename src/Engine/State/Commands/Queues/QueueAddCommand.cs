@@ -1,6 +1,7 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.State.Transactions;
 
 namespace RaftKv.Engine.State.Commands.Queues;
 
@@ -18,10 +19,15 @@ public readonly ref struct QueueAddCommand : ICommand<QueueAddCommand>
                 && check.CheckName(command.Id, "id") && check.CheckValue(command.Value),
             PassesCompletions = true,
             ReadKeys = QueueKeys.Of,
+            ListQueueIds = static (body, queue, into) =>
+            {
+                if (TryRead(body, out var command) && !command.Id.IsEmpty)
+                    into.Add(UsedQueue.HashOfId(queue, command.Id));
+            },
             EstimateCost = static (records, body) => TryRead(body, out var command) ? QueueKeys.EstimateCost(records, command.Keys, 1, 0) : 0,
         };
 
-    private ReadOnlySpan<byte> Keys { get; init; }
+    internal ReadOnlySpan<byte> Keys { get; private init; }
 
     internal long Delay { get; private init; }
 
@@ -32,6 +38,11 @@ public readonly ref struct QueueAddCommand : ICommand<QueueAddCommand>
     public static void Encode(PooledBuffer into, ReadOnlySpan<byte> keys, ReadOnlySpan<byte> value, long delay = 0, ReadOnlySpan<byte> id = default)
     {
         into.WriteEnvelope(CommandKind.QueueAdd);
+        WriteBody(into, keys, value, delay, id);
+    }
+
+    internal static void WriteBody(PooledBuffer into, ReadOnlySpan<byte> keys, ReadOnlySpan<byte> value, long delay, ReadOnlySpan<byte> id)
+    {
         into.WriteBytes(keys);
         into.WriteInt64(delay);
         into.WriteBytes(id);
@@ -59,9 +70,15 @@ public readonly ref struct QueueAddCommand : ICommand<QueueAddCommand>
             return;
         }
 
-        using var queue = WorkQueue.TryOpen(context, Keys);
-        if (queue?.Add(Value, Id, Delay) is { } isAdded && (!isAdded || (queue.Reserve() && queue.Save())))
+        if (Store(context) is { } isAdded)
             context.Reply.WriteNumber(isAdded ? 1 : 0);
+    }
+
+    /// <summary>Adds the message and saves the queue. Returns the result of <see cref="WorkQueue.Add"/>.</summary>
+    internal bool? Store(CommandContext context)
+    {
+        using var queue = WorkQueue.TryOpen(context, Keys);
+        return queue?.Add(Value, Id, Delay) is { } isAdded && (!isAdded || (queue.Reserve() && queue.Save())) ? isAdded : null;
     }
 
     private void ApplyAtLevel3(CommandContext context)

@@ -24,7 +24,10 @@ public readonly ref struct QueueCompleteCommand : ICommand<QueueCompleteCommand>
         EstimateCost = static (records, body) => TryRead(body, out var command) ? QueueKeys.EstimateCost(records, command.Keys, 1, 0) : 0,
     };
 
-    /// <summary>The end of a transaction runs this kind for each of its queues. Result: Ok. Body: <see cref="QueueKeys"/>.</summary>
+    /// <summary>
+    /// The end of a transaction runs this kind for each of its queues and new messages.
+    /// Result: Ok. Body: <see cref="QueueKeys"/>, [from level 5: a <see cref="QueueParcel"/> (length, bytes)].
+    /// </summary>
     internal static CommandDefinition RedeemDefinition { get; } =
         new(CommandKind.QueueRedeem, CommandTraits.InBatch | CommandTraits.ChangesSeveral | CommandTraits.NeedsNoSpace, TryRedeem);
 
@@ -93,11 +96,19 @@ public readonly ref struct QueueCompleteCommand : ICommand<QueueCompleteCommand>
     private static bool TryRedeem(CommandContext context, ReadOnlySpan<byte> body)
     {
         var reader = new ByteReader(body);
-        if (!QueueKeys.TryRead(ref reader, out var keys, out _) || !reader.AtEnd)
+        if (!QueueKeys.TryRead(ref reader, out var keys, out _))
+            return false;
+        var parcel = ReadOnlySpan<byte>.Empty;
+        var hasParcel = !reader.AtEnd;
+        if (hasParcel && (context.Level < FeatureLevel.Of(CommandKind.QueuePost) || !reader.TryReadBytes(out parcel) || !reader.AtEnd))
             return false;
         context.Reply.Write(ResultStatus.Ok);
         context.Tracker.NoteAll();
-        if (!context.Staged.IsActive)
+        if (context.Staged.IsActive)
+            return true;
+        if (hasParcel)
+            QueueParcel.Deliver(context, keys, parcel);
+        else
             QueueReceipts.Redeem(context, keys);
         return true;
     }

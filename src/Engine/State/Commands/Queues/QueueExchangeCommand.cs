@@ -1,6 +1,7 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.State.Transactions;
 
 namespace RaftKv.Engine.State.Commands.Queues;
 
@@ -20,6 +21,7 @@ public readonly ref struct QueueExchangeCommand : ICommand<QueueExchangeCommand>
         {
             ForClients = CheckOperands,
             PassesCompletions = true,
+            ListQueueIds = ListIds,
             ReadKeys = static body => new ByteReader(body).TryReadBytes(out var take) ? QueueKeys.Of(take) : default,
             EstimateCost = static (records, body) => TryRead(body, out var command) ? command.EstimateCost(records) : 0,
         };
@@ -166,6 +168,17 @@ public readonly ref struct QueueExchangeCommand : ICommand<QueueExchangeCommand>
         var steps = Take.Count == 0 ? 0 : Take.Steps;
         new ByteReader(Take.Keys).TryReadBytes(out var first);
         return QueueKeys.EstimateCost(records, Take.Keys, 1, steps) + records.GetChangeCost(first, steps + MessageCount + DeliveryCount);
+    }
+
+    private static void ListIds(ReadOnlySpan<byte> body, ulong queue, List<ulong> into)
+    {
+        if (!TryRead(body, out var command))
+            return;
+        for (var messages = command.Messages; TryReadMessage(ref messages, out _, out var id, out _);)
+        {
+            if (!id.IsEmpty)
+                into.Add(UsedQueue.HashOfId(queue, id));
+        }
     }
 
     private static bool CheckOperands(ref OperandCheck check, ReadOnlySpan<byte> body)

@@ -24,8 +24,9 @@ internal sealed class QueuePages(CommandContext context, WorkQueue queue, uint v
         var (time, reader, cursor) = ((double)now - queue.Elements.Shift, queue.Elements.Reader, queue.Head.Cursor);
         var ended = queue.Log.ListLeases().Take(MaxEndedLeases).TakeWhile(lease => lease.End <= time);
         var ready = queue.Head.Waiting + ended.Sum(static lease => (long)ulong.PopCount(lease.Messages))
-            + reader.CountBelow(QueueNames.PlaceOf(Math.BitIncrement(time), [])) - reader.CountBelow([QueueNames.Due]);
-        var oldest = queue.Log.FindFirstEnd();
+            + reader.CountBelow(QueueNames.PlaceOf(Math.BitIncrement(time), [])) - reader.CountBelow([QueueNames.Due])
+            + queue.Dated.CountBelow(time + 1, []);
+        var oldest = Math.Min(queue.Log.FindFirstEnd(), queue.Dated.FindFirstTime());
         if (queue.Elements.TryFind([QueueNames.Due], out var timed))
             oldest = Math.Min(oldest, SortedSetFormat.ScoreOf(timed, []));
         if (queue.Head.Waiting > 0 && queue.Log.TryReadFrom(ref cursor, out var waiting))
@@ -39,7 +40,8 @@ internal sealed class QueuePages(CommandContext context, WorkQueue queue, uint v
         var next = Math.Max(queue.Head.Cursor, IsPlace(behind) ? QueueNames.PartOf(behind, 0) : 0);
         byte[] last = behind.IsEmpty ? [QueueNames.Due] : [.. behind[(IsPlace(behind) ? LogNameSize : 0)..]];
         var order = Comparer<byte[]>.Create(static (a, b) => a.AsSpan().SequenceCompareTo(b));
-        var others = new Queue<byte[]>(ListTimed(last, count + 1).Concat(ListLeased(last).Take(count + 1)).Order(order));
+        var others = new Queue<byte[]>(
+            ListTimed(last, count + 1).Concat(ListDated(last).Take(count + 1)).Concat(ListLeased(last).Take(count + 1)).Order(order));
         for (var (listed, bytes) = (0, 0L); ; listed++)
         {
             var waiting = queue.Log.TryReadFrom(ref next, out var message) ? QueueNames.PlaceOf(message.AddedAt, queue.Head.NumberOf(next)) : null;
@@ -69,7 +71,7 @@ internal sealed class QueuePages(CommandContext context, WorkQueue queue, uint v
         result.WriteBytes(number);
         result.WriteBytes(encoded);
         result.WriteBytes(value[..(int)Math.Min(valueBytes, value.Length)]);
-        result.WriteInt64(QueueClock.Limit(due + queue.Elements.Shift));
+        result.WriteInt64(QueueClock.Limit(queue.Dated.TimeOf(due) + queue.Elements.Shift));
         result.WriteUInt32((uint)length);
         return length + encoded.Length;
     }
@@ -77,8 +79,16 @@ internal sealed class QueuePages(CommandContext context, WorkQueue queue, uint v
     private IEnumerable<byte[]> ListTimed(byte[] behind, int count)
     {
         byte[] from = [.. behind, 0];
-        for (var i = 0; i < count && queue.Elements.TryFind(from, out var name, i); i++)
+        for (var i = 0; i < count && queue.Elements.TryFind(from, out var name, i) && !queue.Dated.IsDate(SortedSetFormat.ScoreOf(name, [])); i++)
             yield return name.ToArray();
+    }
+
+    private IEnumerable<byte[]> ListDated(byte[] behind)
+    {
+        var position = behind.Length > SortedSetFormat.ScoreSize
+            ? queue.Dated.CountBelow(SortedSetFormat.ScoreOf(behind, []), [.. SortedSetFormat.MemberOf(behind), 0]) : 0;
+        while (queue.Dated.FindPlace(position++) is { } place)
+            yield return place;
     }
 
     private IEnumerable<byte[]> ListLeased(byte[] behind) =>

@@ -8,7 +8,7 @@ namespace RaftKv.Engine.State.Commands.Queues;
 /// <summary>
 /// Tells a worker how long to wait, without a log entry.
 /// Result: Ok, the milliseconds until a message is due (8; 0 if one is, at most 2^31 - 1, which an empty queue has too), and the log time from
-/// which they count (8). That is the time of the last entry, so it can be long ago.
+/// which they count (8). That is the time of the last entry, so it can be long ago. A byte 1 follows if votes have new messages.
 /// Body: the queue's first key (the rest).
 /// </summary>
 public readonly ref struct QueuePeekCommand : IRecordCommand<QueuePeekCommand>
@@ -37,6 +37,9 @@ public readonly ref struct QueuePeekCommand : IRecordCommand<QueuePeekCommand>
             ? Math.Max(wait - Math.Max(now - time, 0), 0) : throw CommandResult.InvalidResult();
     }
 
+    /// <summary>True if transactions that may have committed are about to add messages, from a result that is Ok.</summary>
+    public static bool HasReservations(CommandResult result) => result.Body.Length > 2 * sizeof(long);
+
     public static bool TryRead(ReadOnlySpan<byte> body, out QueuePeekCommand command)
     {
         command = new QueuePeekCommand { Key = body };
@@ -50,5 +53,7 @@ public readonly ref struct QueuePeekCommand : IRecordCommand<QueuePeekCommand>
             return;
         context.Reply.WriteNumber(queue?.GetWait() ?? OpenQueue.GetWait(context));
         context.Reply.Buffer.WriteInt64(context.Time);
+        if (context.Prepared.FindReserved(Key) is not null)
+            context.Reply.Buffer.WriteByte(1);
     }
 }

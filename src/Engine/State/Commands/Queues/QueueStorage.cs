@@ -57,13 +57,11 @@ internal sealed class QueueStorage(CommandContext context, ReadOnlyMemory<byte> 
     public QueueElements? OpenIds() =>
         _ids is not null || (_ids = new QueueElements(context, KeyAt(QueueKeys.Ids))).TryOpen(ValueKind.Hash) ? _ids : null;
 
-    /// <summary>Returns false, and refuses the command, if the changes so far exceed the quota.</summary>
-    public bool Reserve()
+    /// <summary>Returns the most that the changes so far add to the partition.</summary>
+    public (int Keys, long Bytes, long Elements) GetGrowth()
     {
         var (main, old, ids) = (Main.Growth, _oldMessages?.Growth ?? default, _ids?.Growth ?? default);
-        return context.Quota.Reserve(
-                context.Partition, main.Keys + old.Keys + ids.Keys, main.Bytes + old.Bytes + ids.Bytes, main.Elements + ids.Elements)
-            || context.Reply.Refuse(ResultStatus.QuotaExceeded);
+        return (main.Keys + old.Keys + ids.Keys, main.Bytes + old.Bytes + ids.Bytes, main.Elements + ids.Elements);
     }
 
     /// <summary>Writes all keys. Returns false if the command ends here.</summary>

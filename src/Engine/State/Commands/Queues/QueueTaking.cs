@@ -25,7 +25,7 @@ internal ref struct QueueTaking(CommandContext context, WorkQueue queue, QueueTa
         result.WriteUInt32(0);
         if (_take.Count > 0 && !TakeDue())
             return;
-        if (queue.Head.Waiting <= 0 && !queue.Flush())
+        if ((queue.Head.Waiting <= 0 || queue.Reserved is not null) && !queue.Flush())
             return;
         BinaryPrimitives.WriteInt64LittleEndian(result.WritableSpan[start..], queue.GetWait());
         BinaryPrimitives.WriteUInt32LittleEndian(result.WritableSpan[(start + sizeof(long))..], _moved);
@@ -43,8 +43,8 @@ internal ref struct QueueTaking(CommandContext context, WorkQueue queue, QueueTa
         if ((queue.Elements.HasUnsavedSets || queue.StoredWaiting < Math.Min(needed, queue.Head.Waiting)) && !queue.Flush())
             return false;
         Span<byte> number = stackalloc byte[QueueNames.NumberDigits];
-        var timedIndex = 0;
-        var timed = FindTimed(timedIndex);
+        var (timedIndex, datedIndex) = (0, 0);
+        var (timed, dated) = (FindTimed(timedIndex), FindDated(datedIndex));
         for (var step = 0; step < _take.Steps && _taken < _take.Count && _bytes < QueueTakeCommand.PageBytes; step++)
         {
             var sequence = queue.Head.Cursor;
@@ -52,9 +52,16 @@ internal ref struct QueueTaking(CommandContext context, WorkQueue queue, QueueTa
             if (queue.Head.Waiting > 0 && !queue.Log.TryReadFrom(ref sequence, out logged))
                 queue.Head.Waiting = 0;
             QueueNames.WriteNumber(number, queue.Head.FirstRevision, sequence);
-            if (queue.Head.Waiting > 0 && (timed is null || timed.AsSpan().SequenceCompareTo(QueueNames.PlaceOf(logged.AddedAt, number)) > 0))
+            var isDated = dated is not null && (timed is null || dated.AsSpan().SequenceCompareTo(timed) < 0);
+            if (queue.Head.Waiting > 0 && sequence <= queue.Barrier
+                && ((isDated ? dated : timed) is not { } other || other.AsSpan().SequenceCompareTo(QueueNames.PlaceOf(logged.AddedAt, number)) > 0))
             {
                 TakeLogged(sequence, number, logged);
+            }
+            else if (isDated)
+            {
+                TakeTimed(SortedSetFormat.MemberOf(dated));
+                dated = FindDated(++datedIndex);
             }
             else if (timed is not null)
             {
@@ -93,6 +100,9 @@ internal ref struct QueueTaking(CommandContext context, WorkQueue queue, QueueTa
 
     private readonly byte[]? FindTimed(int index) => queue.Head.Timed > 0 && queue.Elements.TryFind([QueueNames.Due], out var name, index)
         && SortedSetFormat.ScoreOf(name, []) <= queue.Now ? name.ToArray() : null;
+
+    private readonly byte[]? FindDated(int index) =>
+        queue.Head.Timed > 0 && queue.Dated.FindPlace(index) is { } place && queue.Now >= SortedSetFormat.ScoreOf(place, []) ? place : null;
 
     private void TakeLogged(ulong sequence, scoped ReadOnlySpan<byte> number, scoped LoggedMessage message)
     {

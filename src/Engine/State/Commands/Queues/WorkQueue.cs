@@ -1,6 +1,7 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.State.Transactions;
 using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Commands.Queues;
@@ -25,10 +26,11 @@ internal sealed class WorkQueue : IDisposable
     private WorkQueue? _target;
     private long _errorBytes;
 
-    private WorkQueue(CommandContext context, ReadOnlyMemory<byte> keys, QueueStorage storage)
+    private WorkQueue(CommandContext context, ReadOnlyMemory<byte> keys, QueueStorage storage, ulong? firstRevision = null)
     {
         (_context, _keys, _storage) = (context, keys, storage);
-        Head = QueueHead.Read(storage.Main.Reader, context.Revision);
+        Reserved = context.Prepared.FindReserved(storage.Main.Key);
+        Head = QueueHead.Read(storage.Main.Reader, firstRevision ?? Reserved?.FirstRevision ?? context.Revision);
         _storedHead = Head with { };
         Log = new MessageLog(context, storage.Main, Head);
         Timed = new TimedMessages(context, storage, Head);
@@ -41,6 +43,20 @@ internal sealed class WorkQueue : IDisposable
 
     public TimedMessages Timed { get; }
 
+    public DatedMessages Dated => new(_context, Elements, Now);
+
+    /// <summary>The numbers that votes have reserved; null if there are none.</summary>
+    public QueueReservation? Reserved { get; }
+
+    /// <inheritdoc cref="QueueReservation.Barrier"/>
+    public ulong Barrier => Reserved?.Barrier ?? QueueReservation.NoBarrier;
+
+    /// <summary>The place of the last message that the command has added.</summary>
+    public MessagePlace LastPlace { get; private set; }
+
+    /// <summary>The room that the added messages need. The first reservation has counted the keys of a new queue.</summary>
+    public (int Keys, long Bytes, long Elements) Growth => Reserved is null ? _storage.GetGrowth() : _storage.GetGrowth() with { Keys = 0 };
+
     public QueueElements Elements => _storage.Main;
 
     /// <summary>The time of the entry in the scale of <see cref="QueueClock"/>.</summary>
@@ -48,6 +64,9 @@ internal sealed class WorkQueue : IDisposable
 
     /// <summary>Number of the waiting messages that reads see.</summary>
     public long StoredWaiting => _storedHead.Waiting;
+
+    /// <summary>True if the key can be removed. A queue with reservations keeps its counters, so that no number is given twice.</summary>
+    private bool IsUnused => Head.Count <= 0 && Reserved is null;
 
     /// <summary>Notifications name the changes like those of a sorted set.</summary>
     private KeyEvent Cause => Head.Count < _storedHead.Count ? KeyEvent.ZRem : KeyEvent.ZAdd;
@@ -58,7 +77,8 @@ internal sealed class WorkQueue : IDisposable
 
     /// <summary>Opens a queue for a write. Returns null if the command ends here; its result is written then.</summary>
     /// <param name="clears">True if <see cref="Save"/> is to remove all keys.</param>
-    public static WorkQueue? TryOpen(CommandContext context, ReadOnlySpan<byte> keys, bool clears = false)
+    /// <param name="firstRevision">The <see cref="QueueHead.FirstRevision"/> for a new queue.</param>
+    public static WorkQueue? TryOpen(CommandContext context, ReadOnlySpan<byte> keys, bool clears = false, ulong? firstRevision = null)
     {
         if (!QueueKeys.AreDistinct(keys))
         {
@@ -67,7 +87,7 @@ internal sealed class WorkQueue : IDisposable
         }
 
         QueueReceipts.RedeemAfterVote(context, keys);
-        return TryOpen(context, keys.ToArray(), 0, clears);
+        return TryOpen(context, keys.ToArray(), 0, clears, firstRevision);
     }
 
     /// <summary>Opens a queue for which <see cref="IsAt"/> is true, without the keys that are not given.</summary>
@@ -87,24 +107,50 @@ internal sealed class WorkQueue : IDisposable
     public bool TryOpenTarget() => (_target ??= TryOpen(_context, _keys, QueueKeys.Target, clears: false)) is not null;
 
     /// <summary>Returns false if a message with the id waits, and null if the command ends here. Call <see cref="Reserve"/> after the last.</summary>
-    public bool? Add(ReadOnlySpan<byte> value, ReadOnlySpan<byte> id, long delay)
+    public bool? Add(ReadOnlySpan<byte> value, ReadOnlySpan<byte> id, long delay, MessagePlace? reserved = null)
     {
         var ids = id.IsEmpty ? null : _storage.OpenIds();
         if (!id.IsEmpty && (ids is null ? null : IsIdFree(ids, id.ToArray())) is not true and var isFree)
             return isFree;
         if (!_context.Quota.AdmitsElement(_context.Partition, value.Length, -1) && !_context.Reply.Refuse(ResultStatus.QuotaExceeded))
             return null;
-        var sequence = NextSequence();
-        ids?.Set(id.ToArray(), Head.NumberOf(sequence));
-        if (delay == 0)
+        var isDate = Dated.IsDate(delay);
+        var place = LastPlace = reserved is { } given ? given with { AddedAt = Math.Min(given.AddedAt, Now) }
+            : new MessagePlace(NextSequence(), Now, isDate && Dated.TimeOf(delay) <= Now ? 0 : delay, _context.Time);
+        Head.Next = Math.Max(Head.Next, place.Sequence + 1);
+        ids?.Set(id.ToArray(), Head.NumberOf(place.Sequence));
+        if (place.Delay == 0)
         {
-            Log.Append(sequence, id, value);
+            Log.Append(place, id, value);
             return true;
         }
 
-        var number = Head.NumberOf(sequence);
+        var number = Head.NumberOf(place.Sequence);
+        var state = new MessageState(0, 0, place.AddedAt + Elements.Shift, place.Origin, id.ToArray(), default);
         Timed.SetValue(number, value.ToArray());
-        Timed.Set(number, new MessageState(0, 0, _context.Time, _context.Time, id.ToArray(), default), (double)Now + delay);
+        Timed.Set(number, state, isDate ? delay : (double)Now + delay);
+        return true;
+    }
+
+    /// <summary>True unless the queue was replaced since a place was reserved, or a message from another queue has brought that number.</summary>
+    public bool IsFree(ulong firstRevision, in MessagePlace place) =>
+        firstRevision == Head.FirstRevision && !Timed.Contains(Head.NumberOf(place.Sequence)) && !Log.TryRead(place.Sequence, out _);
+
+    /// <summary>Changes the key if messages wait, which wakes the workers that a reservation has kept from them.</summary>
+    public void Touch()
+    {
+        if (Head.Waiting > 0 && Head == _storedHead)
+            Elements.Put([QueueNames.Head], Head.Encode(_context.Scratch));
+    }
+
+    /// <summary>Removes the message that waits under the caller's id, and returns whether there is one.</summary>
+    public bool Cancel(ReadOnlySpan<byte> id)
+    {
+        if (_storage.Ids?.Get(id.ToArray(), OpenQueue.NumberCeiling) is not { } number || Find(number, out _)?.Id.Span.SequenceEqual(id) != true)
+            return false;
+        Detach(number);
+        FreeId(number, id);
+        Timed.Remove(number);
         return true;
     }
 
@@ -113,7 +159,8 @@ internal sealed class WorkQueue : IDisposable
     {
         if (!Elements.Exists)
             Elements.Put([QueueNames.Head], Head.Encode(_context.Scratch));
-        return _storage.Reserve();
+        var (keys, bytes, elements) = Growth;
+        return _context.Quota.Reserve(_context.Partition, keys, bytes, elements) || _context.Reply.Refuse(ResultStatus.QuotaExceeded);
     }
 
     /// <summary>Returns the lease of a valid delivery from the log; otherwise null.</summary>
@@ -133,7 +180,7 @@ internal sealed class WorkQueue : IDisposable
         if (!Complete(number, token))
             return null;
         Log.WriteLeases();
-        var (own, other) = (Elements.GetFreed(isEmpty: Head.Count <= 0), old?.GetFreed(isEmpty: false) ?? default);
+        var (own, other) = (Elements.GetFreed(isEmpty: IsUnused), old?.GetFreed(isEmpty: false) ?? default);
         return (own.Keys + other.Keys, own.Bytes + other.Bytes, own.Elements + other.Elements);
     }
 
@@ -209,9 +256,12 @@ internal sealed class WorkQueue : IDisposable
     /// <summary>Returns the milliseconds until a stored message is due: 0 if one is, and at most 2^31 - 1.</summary>
     public int GetWait()
     {
-        if (Head.Waiting > 0)
+        var first = Head.Cursor;
+        if (Head.Waiting > 0 && (Reserved is null || !Log.TryReadFrom(ref first, out _) || first <= Barrier))
             return 0;
         var due = Head.Timed > 0 && Elements.TryFind([QueueNames.Due], out var name) ? SortedSetFormat.ScoreOf(name, []) : double.PositiveInfinity;
+        if (Head.Timed > 0)
+            due = Math.Min(due, Dated.FindFirstTime());
         return (int)Math.Clamp(Math.Ceiling(Math.Min(due, Log.FindFirstEnd()) - Now), 0, int.MaxValue);
     }
 
@@ -219,11 +269,11 @@ internal sealed class WorkQueue : IDisposable
     public bool Flush()
     {
         var cause = WriteHead();
-        return !Elements.IsChanged || (Elements.Save(ValueKind.Queue, cause, Head.Count <= 0) && Elements.TryOpen(ValueKind.Queue));
+        return !Elements.IsChanged || (Elements.Save(ValueKind.Queue, cause, IsUnused) && Elements.TryOpen(ValueKind.Queue));
     }
 
     /// <summary>Writes all changes. Returns false if the command ends here; its result is written then.</summary>
-    public bool Save() => _storage.Save(WriteHead(), Head.Count <= 0) && _target?.Save() != false;
+    public bool Save() => _storage.Save(WriteHead(), IsUnused) && _target?.Save() != false;
 
     public void Dispose()
     {
@@ -231,11 +281,11 @@ internal sealed class WorkQueue : IDisposable
         _target?.Dispose();
     }
 
-    private static WorkQueue? TryOpen(CommandContext context, ReadOnlyMemory<byte> keys, int first, bool clears)
+    private static WorkQueue? TryOpen(CommandContext context, ReadOnlyMemory<byte> keys, int first, bool clears, ulong? firstRevision = null)
     {
         var storage = new QueueStorage(context, keys, first);
         if (storage.TryOpen(clears))
-            return new WorkQueue(context, keys, storage);
+            return new WorkQueue(context, keys, storage, firstRevision);
         storage.Dispose();
         return null;
     }
@@ -255,6 +305,7 @@ internal sealed class WorkQueue : IDisposable
     /// <summary>A message that has moved here from another queue can have the next number.</summary>
     private ulong NextSequence()
     {
+        Head.Next = Math.Max(Head.Next, Reserved?.End ?? 0);
         while (Head.Timed > 0 && Timed.Contains(Head.NumberOf(Head.Next)) && _context.Meter.CountAccess())
             Head.Next++;
         return Head.Next++;

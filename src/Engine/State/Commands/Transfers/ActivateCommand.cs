@@ -1,4 +1,5 @@
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Locks;
@@ -90,6 +91,10 @@ public static class ActivateCommand
         // them.
         if (expired.Count > 0)
             lastRevision++;
+        // The queues that get these messages need a revision above that of their restored records.
+        var hasParcels = from == BeginImportCommand.Backup && QueueParcel.FindStored(context) is not null;
+        if (hasParcels)
+            lastRevision++;
         // Without the earlier changes, the history records at least that some are missing.
         var first = history.IsEmpty || isLong ? lastRevision : since;
         context.Records.History.Receive(context.PartitionNumber, first, isLong ? [] : entries, transfer.TimeShift);
@@ -101,6 +106,8 @@ public static class ActivateCommand
             context.SelectPartition(context.Partition with { Offset = 0 });
         context.PartitionWriter.Write(lastRevision, quota, transfer.AtRest);
         context.Garbage.Schedule(context.PartitionNumber);
+        if (hasParcels)
+            QueueParcel.DeliverStored(context);
         context.Guards.TryWrite(guarded, context.Revision);
         return context.Reply.Write(ResultStatus.Ok);
     }
