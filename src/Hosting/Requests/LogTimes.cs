@@ -35,7 +35,7 @@ internal static class LogTimes
         client.ToTime(client.RouteOf(key).Group, time) ?? DateTimeOffset.UnixEpoch;
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static KeyKind ToKeyKind(ValueKind kind) => kind switch
+    public static KeyKind ToKeyKind(ValueKind kind) => kind switch
     {
         ValueKind.Hash => KeyKind.Hash,
         ValueKind.List => KeyKind.List,

@@ -206,7 +206,7 @@ internal static class TenantChecks
         foreach (var (partKind, part) in batch)
         {
             if (number++ == result.FailedNumber)
-                return OnlyKeyOf(partKind, part);
+                return partKind == CommandKind.RangeRequire ? result.FailedResult.Body.ToArray() : OnlyKeyOf(partKind, part);
         }
 
         return null;

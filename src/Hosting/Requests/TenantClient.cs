@@ -265,6 +265,7 @@ internal sealed class TenantClient(
             CommandKind.Scan => "Reverse scans",
             CommandKind.CountRange => "Counts of ranges",
             _ when CommandTable.HasCommand(operation.Command.Span, static (kind, _) => kind == CommandKind.DeleteListed) => "Deletions of ranges",
+            _ when CommandTable.HasCommand(operation.Command.Span, static (kind, _) => kind == CommandKind.RangeRequire) => "Ranges in transactions",
             CommandKind.TakePermits => "Rate limiters",
             >= CommandKind.QueueAdd and <= CommandKind.QueueClear => "Queues",
             _ => "Collections",

@@ -5,6 +5,7 @@ using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Custom;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Requests;
@@ -49,6 +50,9 @@ public sealed class TenantBatch : IDisposable
     private bool _hasWrites;
     private int _state;
 
+    // Above 0 if a range concerns all partitions: see RangeRequireCommand.GetCopiedBytes.
+    private long _copiedRangeBytes;
+
     internal TenantBatch(IKeyRouter keys, CommandLimits limits)
     {
         _keys = keys;
@@ -64,7 +68,7 @@ public sealed class TenantBatch : IDisposable
     /// <summary>Names of the custom commands in the batch.</summary>
     internal IReadOnlyList<string> CustomCommands => _customCommands;
 
-    /// <summary>True if the batch has commands of collections, which need a feature level.</summary>
+    /// <summary>True if the batch has commands of collections or ranges, which need a feature level.</summary>
     internal bool HasCollections { get; private set; }
 
     /// <summary>True if the batch appends to a stream, whose ids are dates.</summary>
@@ -80,7 +84,7 @@ public sealed class TenantBatch : IDisposable
     internal void Address(Operation operation, IKeyRouter keys)
     {
         var found = new RequestKeys(keys);
-        var areTogether = true;
+        var areTogether = _copiedRangeBytes == 0;
         foreach (var hash in _hashes)
             areTogether &= found.TryAdd(hash);
         if (areTogether)
@@ -283,7 +287,7 @@ public sealed class TenantBatch : IDisposable
         using var use = new Use(this);
         _buffer.Clear();
         _builder = new BatchBuilder(_buffer, allOrNothing: true);
-        _conditions = 0;
+        (_conditions, _copiedRangeBytes) = (0, 0);
         (_hasWrites, HasCollections, HasDates) = (false, false, false);
         _hashes.Clear();
         _locks.Clear();
@@ -313,6 +317,19 @@ public sealed class TenantBatch : IDisposable
         HasDates |= CommandEnvelope.Kind(_command.Span) == CommandKind.StreamAdd;
         AddCommand(isWrite);
         HasCollections = true;
+    }
+
+    /// <summary>Adds a command that compares a range with its expected keys.</summary>
+    internal void RequireRange(KeyRange range, RangeTerms terms, ExpectedKeys keys)
+    {
+        if (!terms.HasOneTag)
+            _copiedRangeBytes += RangeRequireCommand.GetCopiedBytes(range.From.Length + range.End.Length, _keys.Partitions);
+        if (_copiedRangeBytes > RangeRequireCommand.MaxCopiedBytes)
+            throw new LimitExceededException(
+                $"The bounds of the transaction's ranges exceed the limit of {RangeRequireCommand.MaxCopiedBytes} bytes. They count once for each "
+                + "partition, so read fewer ranges. Nothing was changed.");
+        AddForCollection(
+            range.From.ToArray(), into => RangeRequireCommand.Encode(into, terms, range.From.Span, range.End.Span, keys), isWrite: false);
     }
 
     /// <summary>Appends the encoded batch to a buffer.</summary>

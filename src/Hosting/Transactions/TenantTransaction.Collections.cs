@@ -47,6 +47,7 @@ public sealed partial class TenantTransaction
         using var call = new Call(this);
         if (!_collections.TryGetValue(key, out var collection))
             _collections.Add(key, collection = create(key));
+        _ownKeys?.Add(key);
         return collection.Kind == kind
             ? (T)collection
             : throw (FailedQuery = TenantChecks.WrongValue(

@@ -1,22 +1,176 @@
+using System.Runtime.CompilerServices;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
+
 namespace RaftKv.Hosting.Transactions;
 
+/// <content>Ranges of keys. A scan merges the stored records with the writes of the transaction.</content>
 public sealed partial class TenantTransaction
 {
-    /// <summary>The body follows.</summary>
-    public IAsyncEnumerable<KeyEntry> ScanAsync(KeyRange range, ScanOptions options = default) => throw new NotImplementedException();
+    /// <summary>Maximum number of stored keys in the ranges of an attempt. One entry can still check and delete all of them.</summary>
+    internal const int MaxRangeKeys = 50_000;
 
-    /// <summary>The body follows.</summary>
-    public ValueTask<RangePage<KeyEntry>> GetPageAsync(KeyRange range, ScanOptions options = default) => throw new NotImplementedException();
+    private Dictionary<RangeQuery, RangeRead>? _ranges;
 
-    /// <summary>The body follows.</summary>
-    public ValueTask<long> CountAsync(KeyRange range) => throw new NotImplementedException();
+    // Keys of the writes and of the opened collections; null before the first scan.
+    private SortedSet<ReadOnlyMemory<byte>>? _ownKeys;
+    private int _rangeKeys;
 
-    /// <summary>The body follows.</summary>
-    public ValueTask<long> DeleteRangeAsync(KeyRange range) => throw new NotImplementedException();
+    /// <summary>The ranges on which the attempt depends.</summary>
+    internal IEnumerable<RangeRead> Ranges => _ranges?.Values.Where(static read => read.IsUsed) ?? [];
 
-    /// <summary>The body follows.</summary>
-    public ValueTask<IReadOnlyList<Entry?>> GetManyAsync(IEnumerable<ReadOnlyMemory<byte>> keys) => throw new NotImplementedException();
+    /// <summary>
+    /// Lists the keys of a range. The commit requires that no key was added, changed or removed up to the last item that the loop has taken, or
+    /// in the whole range if the loop has reached its end. Needs feature level 5.
+    /// </summary>
+    /// <remarks>
+    /// The loop can read and write through the transaction. Each step sees the writes before it, also those ahead of the scan. The consistency
+    /// and the timeout of the options are ignored. The ranges of a transaction can have 50,000 stored keys together.
+    /// </remarks>
+    public IAsyncEnumerable<KeyEntry> ScanAsync(KeyRange range, ScanOptions options = default)
+    {
+        TenantChecks.Bounds(range);
+        var detail = options.KeysOnly ? RangeDetail.Headers : RangeDetail.Values;
+        var query = new RangeQuery(range.After(options), detail, options.KeysOnly || options.IncludeCollections, options.Reverse);
+        return new GuardedEnumerable<KeyEntry>(ListAsync(query, options, CancellationToken.None));
+    }
 
-    /// <summary>The body follows.</summary>
-    public ValueTask<IReadOnlyList<Entry?>> GetManyAsync(IEnumerable<string> keys) => throw new NotImplementedException();
+    /// <summary>
+    /// Returns the next <see cref="ScanOptions.Limit"/> items of a <see cref="ScanAsync">scan</see>, 100 by default. It takes one more item, to
+    /// learn whether the page is the last.
+    /// </summary>
+    public ValueTask<RangePage<KeyEntry>> GetPageAsync(KeyRange range, ScanOptions options = default) =>
+        KeyScans.ReadPageAsync(ScanAsync(range, options with { Limit = options.PageLimit + 1 }), options.PageLimit);
+
+    /// <summary>
+    /// Counts the values and collections of a range. The commit requires that the range has the same keys; their values may change. The limits
+    /// of <see cref="ScanAsync"/> apply.
+    /// </summary>
+    public ValueTask<long> CountAsync(KeyRange range) => VisitKeysAsync(range, hasCollections: true, null);
+
+    /// <summary>Deletes the keys that <see cref="CountAsync"/> counts, and returns their number. Locks stay.</summary>
+    public ValueTask<long> DeleteRangeAsync(KeyRange range) => VisitKeysAsync(range, hasCollections: true, Delete);
+
+    /// <summary>Counts the keys of a range. It visits them only when it has listed all, so that a failed listing deletes none.</summary>
+    internal async ValueTask<long> VisitKeysAsync(KeyRange range, bool hasCollections, Action<ReadOnlyMemory<byte>>? visit)
+    {
+        TenantChecks.Bounds(range);
+        var query = new RangeQuery(range, RangeDetail.Keys, hasCollections, IsReverse: false);
+        var keys = new List<ReadOnlyMemory<byte>>();
+        await foreach (var entry in ListAsync(query, new() { PageSize = ScanOptions.DefaultPageSize }, CancellationToken.None).ConfigureAwait(false))
+            keys.Add(entry.Key);
+        if (visit is not null)
+            keys.ForEach(visit);
+        return keys.Count;
+    }
+
+    private async IAsyncEnumerable<KeyEntry> ListAsync(
+        RangeQuery query, ScanOptions options, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        var cursor = new Cursor(OpenRange(query), options with { Timeout = _retry.Left });
+        for (var count = 0; !query.Range.IsEmpty && (options.Limit == 0 || count < options.Limit); count++)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            if (await MoveNextAsync(cursor).ConfigureAwait(false) is not { } entry)
+                yield break;
+            yield return entry;
+        }
+    }
+
+    private RangeRead OpenRange(RangeQuery query)
+    {
+        Enter();
+        using var call = new Call(this);
+        _ownKeys ??= new(_writes.Keys.Concat(_collections.Keys), KeyComparer.Instance);
+        if ((_ranges ??= []).TryGetValue(query, out var read))
+            return read;
+        CountRead(query.Range.From.Length + query.Range.End.Length, 0);
+        return _ranges[query] = _snapshot is not null && _snapshot.Ranges.Remove(query, out var repeated) ? repeated : new RangeRead(query);
+    }
+
+    private async ValueTask<KeyEntry?> MoveNextAsync(Cursor cursor)
+    {
+        Enter();
+        using var call = new Call(this);
+        var (read, query) = (cursor.Read, cursor.Read.Query);
+        while (true)
+        {
+            var key = FindOwnKey(cursor);
+            if (cursor.Index == read.Entries.Count && !read.Covers(key))
+            {
+                _ownReads++;
+                await read.FetchAsync(_client, cursor.Options, _cancellation).ConfigureAwait(false);
+            }
+
+            Entry? entry = null;
+            if (cursor.Index < read.Entries.Count && (key is not { } own || query.Compare(read.Entries[cursor.Index].Key, own) <= 0))
+            {
+                var stored = read.Entries[cursor.Index];
+                if (cursor.Index++ == read.ConsumedCount)
+                    CountRangeKey(stored);
+                (key, entry) = (stored.Key, stored.Entry);
+            }
+
+            read.Consume(cursor.Index, cursor.LastKey = key);
+            if (key is not { } found)
+                return null;
+            if (await ApplyOwnWritesAsync(query, found, entry).ConfigureAwait(false) is { } listed)
+                return new KeyEntry(found, listed);
+        }
+    }
+
+    /// <summary>Returns the next key ahead of a scan that the transaction may have written; null if there is none.</summary>
+    private ReadOnlyMemory<byte>? FindOwnKey(Cursor cursor)
+    {
+        if (_ownKeys!.Count == 0)
+            return null;
+        var rest = cursor.Read.Query.After(cursor.LastKey);
+        var end = rest.End.IsEmpty ? _ownKeys.Max : rest.End;
+        if (KeyComparer.Instance.Compare(rest.From, end) > 0)
+            return null;
+        // A view includes its end.
+        var view = _ownKeys.GetViewBetween(rest.From, end);
+        foreach (var key in cursor.Read.Query.IsReverse ? view.Reverse() : view)
+        {
+            if (rest.Contains(key.Span))
+                return key;
+        }
+
+        return null;
+    }
+
+    /// <summary>Returns the record that a scan lists for a key; null if it lists none.</summary>
+    private async ValueTask<Entry?> ApplyOwnWritesAsync(RangeQuery query, ReadOnlyMemory<byte> key, Entry? stored)
+    {
+        if (_writes.TryGetValue(key, out var written))
+            return written.Value is { } value ? new Entry(query.Detail == RangeDetail.Values ? value : default, 0, null) : null;
+        if (!_collections.TryGetValue(key, out var collection) || !collection.IsChanged)
+            return stored;
+        return query.HasCollections && await collection.ExistsAsync().ConfigureAwait(false)
+            ? new Entry(default, 0, null) { Kind = LogTimes.ToKeyKind(collection.Kind) }
+            : null;
+    }
+
+    private void CountRangeKey(KeyEntry stored)
+    {
+        if (_rangeKeys == MaxRangeKeys)
+            throw new LimitExceededException(
+                $"The transaction would read more than the limit of {MaxRangeKeys} keys from ranges. Work in pages, with a transaction for each. "
+                + "Nothing was changed.");
+        CountRead(stored.Key.Length, stored.Entry.Value.Length);
+        _rangeKeys++;
+    }
+
+    /// <summary>The position of one scan.</summary>
+    private sealed class Cursor(RangeRead read, ScanOptions options)
+    {
+        public RangeRead Read => read;
+
+        public ScanOptions Options => options;
+
+        /// <summary>Index of the next stored record.</summary>
+        public int Index { get; set; }
+
+        public ReadOnlyMemory<byte>? LastKey { get; set; }
+    }
 }

@@ -54,11 +54,12 @@ public sealed partial class TenantTransaction
     internal bool HasWrites => _writes.Count > 0 || _queueCommands is not null || Collections.Any(collection => collection.IsChanged);
 
     /// <summary>Number of reads that a <see cref="TransactionSnapshot"/> repeats.</summary>
-    internal int ReadCount => _reads.Count + _queries.Count;
+    internal int ReadCount => _reads.Count + _queries.Count + Ranges.Count();
 
-    /// <summary>True if all reads saw the same moment: they saw one revision of one key, or all come from the snapshot.</summary>
-    internal bool IsOfOneMoment => _ownReads == 0
-        || _reads.Count + _queries.Values.DistinctBy(q => (q.Key, q.Answer.Revision)).Count() + (_hasSeenOtherKind ? 1 : 0) <= 1;
+    /// <summary>True if all reads saw the same moment: they saw one revision of one key, or come from one request or the snapshot.</summary>
+    internal bool IsOfOneMoment => _ownReads == 0 || (!Ranges.Any()
+        && _reads.Count + _queries.Values.DistinctBy(q => (q.Key, q.Answer.Revision)).Count() + (_hasSeenOtherKind ? 1 : 0)
+            <= Math.Max(1, _keysReadTogether));
 
     /// <summary>True if the delegate has ended.</summary>
     internal bool HasEnded => Volatile.Read(ref _state) == Ended;
@@ -125,7 +126,7 @@ public sealed partial class TenantTransaction
     /// <summary>Returns the first key that has changed since it was read; null if there is none.</summary>
     internal ReadOnlyMemory<byte>? FindChange(TransactionSnapshot snapshot)
     {
-        if (snapshot.KeyOfOtherKind is { } other)
+        if ((snapshot.KeyOfOtherKind ?? snapshot.ChangedInRange) is { } other)
             return other;
         foreach (var (key, entry) in _reads)
         {
@@ -168,9 +169,14 @@ public sealed partial class TenantTransaction
             // The expiry to keep is that of the earlier buffered write, which the group never gets.
             if (isAgain && options.KeepExpiry)
                 options = before.Options;
+            if (!isAgain)
+            {
+                key = key.ToArray();
+                _ownKeys?.Add(key);
+            }
+
             // The cast keeps null: a null array would become an empty value.
-            _writes[isAgain ? key : key.ToArray()] = new BufferedWrite(
-                value is { } bytes ? bytes.ToArray() : default(ReadOnlyMemory<byte>?), options);
+            _writes[key] = new BufferedWrite(value is { } bytes ? bytes.ToArray() : default(ReadOnlyMemory<byte>?), options);
         }
         finally
         {

@@ -2,6 +2,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting.Keys;
@@ -42,6 +43,8 @@ internal static class TransactionReads
             batch.AddForCollection(read.Key, into => into.Write(query.Span), isWrite: false);
         foreach (var key in transaction.RevisionKeys)
             batch.AddForCollection(key, into => into.Write(HeaderQuery(key)), isWrite: false);
+        foreach (var range in transaction.Ranges)
+            range.AddTo(batch, listsChanges: true);
         return await client.SendAsync<TransactionSnapshot>(
             batch, OperationKind.Read, retry.Left, o => client.ReadSnapshot(o, transaction), cancellationToken).ConfigureAwait(false);
     }
@@ -56,6 +59,8 @@ internal static class TransactionReads
     {
         if (ReadResult(operation).Status == ResultStatus.WrongKind && TenantChecks.FindFailedKey(operation) is { } other)
             return new TransactionSnapshot { KeyOfOtherKind = other };
+        if (ReadResult(operation).Status == ResultStatus.ConditionFailed)
+            return new TransactionSnapshot { ChangedInRange = TenantChecks.FindFailedKey(operation) };
         var results = ReadOk(operation).Batch;
         var (snapshot, number) = (new TransactionSnapshot(), 0);
         foreach (var key in transaction.Reads.Keys)
@@ -81,6 +86,15 @@ internal static class TransactionReads
             if (revision == 0 && results.Current.Status != ResultStatus.NotFound)
                 return new TransactionSnapshot { KeyOfOtherKind = key };
             snapshot.Revisions[key] = revision;
+        }
+
+        foreach (var range in transaction.Ranges)
+        {
+            results.MoveNext();
+            var changes = new RangeChanges(results.Current.Body);
+            snapshot.Ranges[range.Query] = range.Update(client, changes);
+            if (changes.MoveNext())
+                snapshot.ChangedInRange ??= changes.Key.ToArray();
         }
 
         return snapshot;

@@ -174,6 +174,8 @@ internal static class TransactionRunner
         if (transaction.Queries.Count > 0)
             RequireQueriedKeys(batch, transaction);
         RequireLocks(batch, transaction, options.Lock);
+        foreach (var range in transaction.Ranges)
+            range.AddTo(batch, listsChanges: false);
         foreach (var collection in transaction.Collections)
             collection.AddConditions(batch);
         transaction.AddQueueCommands(batch);
@@ -227,7 +229,7 @@ internal static class TransactionRunner
         }
     }
 
-    /// <summary>Also returns the key of a changed element. Its condition is a command of the batch, and no other command has one.</summary>
+    /// <summary>Also returns the key of a change in an element or a range. Only their conditions are commands of the batch.</summary>
     private static (BatchOutcome, byte[]?) ReadCommit(PendingOperation<(BatchOutcome, byte[]?)> operation) =>
         ReadResult(operation) is { Status: ResultStatus.ConditionFailed, FailedOnCondition: false }
             ? (new BatchOutcome(false, 0, -1), TenantChecks.FindFailedKey(operation))

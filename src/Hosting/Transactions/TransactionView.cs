@@ -42,23 +42,9 @@ public sealed class TransactionView<T>
         _keys.ReadPageAsync(_transaction.GetPageAsync(_keys.RangeOf(range, options), options));
 
     /// <summary>Counts the values of a range.</summary>
-    public ValueTask<long> CountAsync(KeyRange range) => VisitKeysAsync(range, null);
+    public ValueTask<long> CountAsync(KeyRange range) => _transaction.VisitKeysAsync(_keys.RangeOf(range), hasCollections: false, null);
 
     /// <summary>Deletes the values of a range with the transaction's commit, and returns their number.</summary>
-    public ValueTask<long> DeleteRangeAsync(KeyRange range) => VisitKeysAsync(range, _transaction.Delete);
-
-    private async ValueTask<long> VisitKeysAsync(KeyRange range, Action<ReadOnlyMemory<byte>>? visit)
-    {
-        var count = 0L;
-        var options = new ScanOptions { KeysOnly = true, PageSize = ScanOptions.DefaultPageSize };
-        await foreach (var (key, entry) in _transaction.ScanAsync(_keys.RangeOf(range), options).ConfigureAwait(false))
-        {
-            if (entry.Kind != KeyKind.Value)
-                continue;
-            visit?.Invoke(key);
-            count++;
-        }
-
-        return count;
-    }
+    public ValueTask<long> DeleteRangeAsync(KeyRange range) =>
+        _transaction.VisitKeysAsync(_keys.RangeOf(range), hasCollections: false, _transaction.Delete);
 }
