@@ -194,6 +194,9 @@ public enum CommandKind : byte
     [SinceLevel(3)]
     SortedSetCombine = 113,
 
+    [SinceLevel(5)]
+    SortedSetRequire = 114,
+
     // Lists: 120 to 139
     [SinceLevel(3)]
     ListPush = 120,
@@ -348,4 +351,11 @@ public enum CommandKind : byte
 
     [SinceLevel(4)]
     WatchGroup = 214,
+
+    // Reservations of busy keys: 230 and 231
+    [SinceLevel(5)]
+    ReserveKeys = 230,
+
+    [SinceLevel(5)]
+    EndReservation = 231,
 }

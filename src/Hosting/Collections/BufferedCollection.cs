@@ -15,6 +15,9 @@ internal abstract class BufferedCollection(TenantTransaction transaction, byte[]
 {
     private readonly List<Action<PooledBuffer>> _commands = [];
 
+    // The commands, and between them the checks of the reads that have seen them.
+    private readonly List<(Action<PooledBuffer> Encode, bool IsWrite)> _commit = [];
+
     // Position of the last command that removes the key; -1 if there is none.
     private int _clearedAt = -1;
 
@@ -64,9 +67,16 @@ internal abstract class BufferedCollection(TenantTransaction transaction, byte[]
     {
     }
 
-    public void AddWrites(TenantBatch batch) => _commands.ForEach(command => batch.AddForCollection(key, command, isWrite: true));
+    public void AddWrites(TenantBatch batch) => _commit.ForEach(command => batch.AddForCollection(key, command.Encode, command.IsWrite));
 
-    protected virtual void Add(Action<PooledBuffer> command) => _commands.Add(command);
+    protected virtual void Add(Action<PooledBuffer> command)
+    {
+        _commands.Add(command);
+        _commit.Add((command, true));
+    }
+
+    /// <summary>Adds a command that fails the commit if a read after the writes so far has another answer.</summary>
+    protected void AddCheck(Action<PooledBuffer> check) => _commit.Add((check, false));
 
     /// <summary>Runs a call that only adds commands, and so needs no request.</summary>
     protected ValueTask WriteUnseen(Action write, RequestOptions options, CancellationToken cancellationToken)

@@ -13,6 +13,9 @@ namespace RaftKv.Hosting.Collections;
 /// <remarks>Invariant: a call about one member depends on the score of this member only (<c>CollectionTransactionTests</c>).</remarks>
 internal sealed class BufferedSortedSet(TenantTransaction transaction, byte[] key) : PreviewedCollection(transaction, key, ValueKind.SortedSet)
 {
+    /// <summary>Pages of a transaction that its commit reads again, in bytes. They count for the limits of the commit.</summary>
+    private const int MaxCheckedBytes = 256 << 10;
+
     // Scores after the writes; null for an absent member.
     private readonly Dictionary<byte[], double?> _known = new(BytesComparer.Instance);
 
@@ -24,6 +27,21 @@ internal sealed class BufferedSortedSet(TenantTransaction transaction, byte[] ke
 
     // True after a write to members that it does not name. Only a preview can then tell an unknown score.
     private bool _needsPreview;
+
+    /// <summary>True if <see cref="ScanAsync"/> may be called. Otherwise a scan depends on the whole set.</summary>
+    public bool CanCheckRange => !IsCleared && Transaction.CheckedPageBytes < MaxCheckedBytes && Transaction.CanCommit(CommandKind.SortedSetRequire);
+
+    /// <summary>Reads a page. The transaction depends only on the part that the caller notes as scanned.</summary>
+    public async ValueTask<(CollectionAnswer, ScannedMembers?)> ScanAsync(byte[] query, bool isLaterPage, CancellationToken cancellationToken)
+    {
+        using var call = Transaction.BeginCall(Key, default, cancellationToken);
+        var scanned = new ScannedMembers();
+        var answer = await ReadAsync(query, cancellationToken, isLaterPage, scanned.AreSame).ConfigureAwait(false);
+        Transaction.CountCommand(query.Length);
+        Transaction.CheckedPageBytes += answer.Items.Length;
+        AddCheck(into => SortedSetRequireCommand.Encode(into, query, answer.Items, scanned.Use));
+        return (answer, scanned);
+    }
 
     public ValueTask PutAsync(byte[] member, double score, SortedSetAddOptions rule, RequestOptions options, CancellationToken cancellationToken) =>
         WriteUnseen(() => Put(member, score, rule), options, cancellationToken);

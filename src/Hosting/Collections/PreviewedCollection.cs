@@ -14,8 +14,8 @@ namespace RaftKv.Hosting.Collections;
 /// the client needs no model of places, ranks and ids.
 /// </summary>
 /// <remarks>
-/// Invariant: the commit requires the revision of each stored collection that a preview began with. So it repeats what the previews have
-/// shown (<c>CollectionTransactionTests</c>).
+/// Invariant: the commit requires the revision of each stored collection that a preview began with, unless it checks the answer itself. So it
+/// repeats what the previews have shown (<c>CollectionTransactionTests</c>).
 /// </remarks>
 internal class PreviewedCollection(TenantTransaction transaction, byte[] key, ValueKind kind)
     : BufferedCollection(transaction, key, kind), ICommandAccess
@@ -56,9 +56,11 @@ internal class PreviewedCollection(TenantTransaction transaction, byte[] key, Va
     }
 
     /// <summary>Answers a query after the writes. The caller has marked the transaction as in use.</summary>
-    protected async ValueTask<CollectionAnswer> ReadAsync(byte[] query, CancellationToken cancellationToken, bool isLaterPage = false) => IsChanged
-        ? ToAnswer(await PreviewAsync(query, cancellationToken, isLaterPage).ConfigureAwait(false))
-        : await Transaction.QueryAsync(Key, query, isOfElement: false, cancellationToken, isLaterPage).ConfigureAwait(false);
+    /// <remarks>With <paramref name="areSame"/>, which compares the items of two answers, the caller adds its own check to the commit.</remarks>
+    protected async ValueTask<CollectionAnswer> ReadAsync(
+        byte[] query, CancellationToken cancellationToken, bool isLaterPage = false, Func<byte[], byte[], bool>? areSame = null) => IsChanged
+        ? ToAnswer(await PreviewAsync(query, cancellationToken, isLaterPage, isOfElement: areSame is not null).ConfigureAwait(false))
+        : await Transaction.QueryAsync(Key, query, isOfElement: areSame is not null, cancellationToken, isLaterPage, areSame).ConfigureAwait(false);
 
     private static CollectionAnswer ToAnswer(byte[] result)
     {
@@ -66,7 +68,7 @@ internal class PreviewedCollection(TenantTransaction transaction, byte[] key, Va
         return new(0, null, collection.Count, collection.HasMore, collection.Items.ToArray());
     }
 
-    private ValueTask<byte[]> PreviewAsync(byte[] last, CancellationToken cancellationToken, bool isLaterPage = false)
+    private ValueTask<byte[]> PreviewAsync(byte[] last, CancellationToken cancellationToken, bool isLaterPage = false, bool isOfElement = false)
     {
         using PooledBuffer preview = new(), command = new();
         PreviewCommand.Encode(preview, Key);
@@ -79,6 +81,6 @@ internal class PreviewedCollection(TenantTransaction transaction, byte[] key, Va
 
         PreviewCommand.Add(preview, last);
         TenantChecks.Command(preview.Length);
-        return Transaction.PreviewAsync(Key, preview.Span.ToArray(), dependsOnStored: !IsCleared, isLaterPage, cancellationToken);
+        return Transaction.PreviewAsync(Key, preview.Span.ToArray(), dependsOnStored: !IsCleared, isOfElement, isLaterPage, cancellationToken);
     }
 }

@@ -109,7 +109,8 @@ public sealed class TenantSortedSet : TenantCollection
     /// <summary>Returns the same set as part of a transaction: writes are kept until the delegate ends, and later reads see them.</summary>
     /// <remarks>
     /// Putting sends no request and causes no repetition. After incrementing or removing a member, only a change of its score repeats the
-    /// delegate. After any other call each change of the set does, also after <see cref="GetAsync"/>, because a rank depends on all members.
+    /// delegate. After a scan only a change in the part that was read does, or a change of a rank or an index that the delegate has read.
+    /// After any other call each change of the set does, also after <see cref="GetAsync"/>, because a rank depends on all members.
     /// Options and exceptions are as for <see cref="TenantHash{T}.In"/>.
     /// </remarks>
     public TenantSortedSet In(TenantTransaction transaction) =>
@@ -121,8 +122,10 @@ public sealed class TenantSortedSet : TenantCollection
             throw new ArgumentException("NaN is no score: it has no place in the order.", name);
     }
 
-    private static ScoredMember ToMember(string member, MemberPlace place) =>
-        new() { Member = member, Score = place.Score, Rank = int.CreateSaturating(place.Rank), Index = int.CreateSaturating(place.Index) };
+    private static ScoredMember ToMember(string member, MemberPlace place, ScannedMembers? page = null) => new()
+    {
+        Member = member, Score = place.Score, Rank = int.CreateSaturating(place.Rank), Index = int.CreateSaturating(place.Index), Page = page,
+    };
 
     private byte[] EncodeMember(string member) => EncodeName(member, nameof(member), SortedSetFormat.MemberCeiling);
 
@@ -140,19 +143,30 @@ public sealed class TenantSortedSet : TenantCollection
     {
         var access = _access.Pin();
         var first = EncodePage(range => range with { Start = places.Start, Stop = places.Stop });
-        var answer = await access.QueryAsync(first, default, cancellationToken).ConfigureAwait(false);
+        var (answer, scanned) = await ReadPageAsync(first, isLaterPage: false).ConfigureAwait(false);
         for (var left = places.LimitFor(answer.Count); ;)
         {
             var page = SortedSetQueries.ReadPage(answer);
             foreach (var (member, place) in page)
-                yield return ToMember(DecodeName(member, nameof(member)), place);
+            {
+                scanned?.Count += 1;
+                yield return ToMember(DecodeName(member, nameof(member)), place, scanned);
+            }
+
+            scanned?.HasEnd = !answer.HasMore;
             left -= page.Count;
             if (!answer.HasMore)
                 yield break;
             var stop = places.Stop < 0 ? places.Stop : left - 1;
             var next = EncodePage(range => range.After(page[^1].Place.Score, page[^1].Member) with { Stop = stop });
-            answer = await access.QueryAsync(next, default, cancellationToken, isLaterPage: true).ConfigureAwait(false);
+            (answer, scanned) = await ReadPageAsync(next, isLaterPage: true).ConfigureAwait(false);
         }
+
+        // The length of a range such as ^5..9 depends on the number of all members.
+        async ValueTask<(CollectionAnswer, ScannedMembers?)> ReadPageAsync(byte[] query, bool isLaterPage) =>
+            access is BufferedSortedSet { CanCheckRange: true } buffered && places is not { Start: < 0, Stop: >= 0 }
+                ? await buffered.ScanAsync(query, isLaterPage, cancellationToken).ConfigureAwait(false)
+                : (await access.QueryAsync(query, default, cancellationToken, isLaterPage).ConfigureAwait(false), null);
 
         byte[] EncodePage(Func<MemberRange, MemberRange> narrow) => CollectionCommands.Encode(into => SortedSetRangeCommand.Encode(
             into, _access.Key, narrow(MemberRange.ByScore(min, max) with { Descending = _isDescending }),

@@ -45,7 +45,7 @@ internal static class BatchRequests
         if (batch.IsFor(client.Keys) && batch.IsEmpty())
             return new TransactionResult(true, -1, []);
         client = client.Pin();
-        var retry = new TransactionRetry(client.Executor, TenantChecks.Nanoseconds(options.Timeout, client.Timeout));
+        using var retry = new TransactionRetry(client, TenantChecks.Nanoseconds(options.Timeout, client.Timeout));
         while (true)
         {
             var (outcome, items) = await SendBatchAsync(batch).ConfigureAwait(false);
@@ -59,7 +59,7 @@ internal static class BatchRequests
                 return null;
             if (other.Succeeded)
                 return new TransactionResult(false, outcome.FailedCondition, otherItems);
-            await retry.PauseAsync(batch.ConditionAt(outcome.FailedCondition).Key, cancellationToken).ConfigureAwait(false);
+            await retry.WaitAsync(batch.ConditionAt(outcome.FailedCondition).Key, footprint: null, cancellationToken).ConfigureAwait(false);
         }
 
         async ValueTask<(BatchOutcome, TransactionItem[]?)> SendFailureBranchAsync(TenantBatch next)

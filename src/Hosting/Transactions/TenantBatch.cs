@@ -332,6 +332,15 @@ public sealed class TenantBatch : IDisposable
             range.From.ToArray(), into => RangeRequireCommand.Encode(into, terms, range.From.Span, range.End.Span, keys), isWrite: false);
     }
 
+    /// <summary>Marks a complete batch as the commit for which keys were reserved.</summary>
+    internal void EndReservation(ulong id)
+    {
+        using var use = new Use(this);
+        _command.Clear();
+        EndReservationCommand.Encode(_command, id);
+        AddCommand(isWrite: false);
+    }
+
     /// <summary>Appends the encoded batch to a buffer.</summary>
     /// <exception cref="InvalidOperationException">Another thread uses the batch.</exception>
     /// <exception cref="ObjectDisposedException">The batch is disposed.</exception>

@@ -35,6 +35,12 @@ public sealed partial class TenantTransaction
     /// <summary>Exception of a handle that found a key of another kind; null if there is none. It fails the transaction, even if caught.</summary>
     internal WrongValueException? FailedQuery { get; private set; }
 
+    /// <summary>Length of the pages of sorted sets that the commit checks.</summary>
+    internal long CheckedPageBytes { get; set; }
+
+    /// <summary>True if the cluster has the feature level of a command.</summary>
+    internal bool CanCommit(CommandKind kind) => _client.Executor.FeatureLevel >= FeatureLevel.Of(kind);
+
     /// <inheritdoc cref="TenantClient.TryJoin"/>
     internal bool TryAdmit(TenantClient handle) => _client.TryJoin(handle);
 
@@ -81,10 +87,18 @@ public sealed partial class TenantTransaction
     /// <summary>Reads from a collection during a call. The same query always gets the same answer.</summary>
     /// <remarks>A snapshot repeats no page of a scan with several pages: they can exceed the limits of a query, and their cursors shift.</remarks>
     internal async ValueTask<CollectionAnswer> QueryAsync(
-        byte[] key, byte[] query, bool isOfElement, CancellationToken cancellationToken, bool isLaterPage = false)
+        byte[] key, byte[] query, bool isOfElement, CancellationToken cancellationToken, bool isLaterPage = false,
+        Func<byte[], byte[], bool>? areSame = null)
     {
         if (_queries.TryGetValue(query, out var known))
+        {
+            // Two calls can use different parts of an answer.
+            _queries[query] = known with { IsOfElement = known.IsOfElement && isOfElement };
+            if (areSame is not null)
+                known.Comparisons?.Add(areSame);
             return known.Answer;
+        }
+
         if (_snapshot is null || !_snapshot.Answers.TryGetValue(query, out var answer))
         {
             _ownReads++;
@@ -93,14 +107,17 @@ public sealed partial class TenantTransaction
         }
 
         CountRead(query.Length, answer.Items.Length);
-        _queries.Add(query, new CollectionRead(key, answer, isOfElement, IsRepeated: !isLaterPage && !answer.HasMore));
+        _queries.Add(query, new CollectionRead(key, answer, isOfElement, IsRepeated: !isLaterPage && (!answer.HasMore || areSame is not null))
+        {
+            Comparisons = areSame is null ? null : [areSame],
+        });
         return answer;
     }
 
     /// <summary>Sends a preview during a call, and returns its encoded result. The transaction then depends on the revision of the key.</summary>
     /// <remarks>No preview is kept or repeated: each contains all earlier writes of its collection.</remarks>
     internal async ValueTask<byte[]> PreviewAsync(
-        byte[] key, byte[] preview, bool dependsOnStored, bool isLaterPage, CancellationToken cancellationToken)
+        byte[] key, byte[] preview, bool dependsOnStored, bool isOfElement, bool isLaterPage, CancellationToken cancellationToken)
     {
         var result = await SendAsync(
             (options, token) => _client.SendPageAsync(isLaterPage, () => _client.PreviewAsync(key, preview, options, token), options.Timeout, token),
@@ -108,7 +125,7 @@ public sealed partial class TenantTransaction
         if (dependsOnStored)
         {
             _ownReads++;
-            DependOn(key, new CommandResult(result).Revision);
+            DependOn(key, new CommandResult(result).Revision, isOfElement);
         }
 
         return result;
@@ -145,14 +162,15 @@ public sealed partial class TenantTransaction
     }
 
     /// <summary>Notes that the transaction has seen a revision of a collection. If it sees two, it cannot succeed.</summary>
-    private void DependOn(byte[] key, ulong revision)
+    /// <remarks>With <paramref name="isOfElement"/>, only a snapshot compares the revision: the commit has its own check.</remarks>
+    private void DependOn(byte[] key, ulong revision, bool isOfElement = false)
     {
         // The name is never sent. No query begins with 0.
-        byte[] name = [0, .. BitConverter.GetBytes(revision), .. key];
+        byte[] name = [0, Convert.ToByte(isOfElement), .. BitConverter.GetBytes(revision), .. key];
         if (_queries.ContainsKey(name))
             return;
         CountRead(name.Length, 0);
-        _queries.Add(name, new CollectionRead(key, new CollectionAnswer(revision, null, 0, false, []), IsOfElement: false, IsRepeated: false));
+        _queries.Add(name, new CollectionRead(key, new CollectionAnswer(revision, null, 0, false, []), isOfElement, IsRepeated: false));
     }
 
     /// <summary>Sends a read of a collection within the timeout of the transaction.</summary>
@@ -191,6 +209,11 @@ public sealed partial class TenantTransaction
 /// <param name="IsRepeated">True if a snapshot repeats the query. Otherwise it reads the revision of the key.</param>
 internal sealed record CollectionRead(byte[] Key, CollectionAnswer Answer, bool IsOfElement, bool IsRepeated)
 {
+    /// <summary>Compare the parts of the items that the calls have used; null if they have used all.</summary>
+    public List<Func<byte[], byte[], bool>>? Comparisons { get; init; }
+
     /// <summary>True if a later answer to the same query would lead the delegate to the same result.</summary>
-    public bool Matches(CollectionAnswer later) => IsOfElement ? later.Items.AsSpan().SequenceEqual(Answer.Items) : later.Revision == Answer.Revision;
+    public bool Matches(CollectionAnswer later) => IsOfElement
+        ? Comparisons?.TrueForAll(areSame => areSame(Answer.Items, later.Items)) ?? later.Items.AsSpan().SequenceEqual(Answer.Items)
+        : later.Revision == Answer.Revision;
 }

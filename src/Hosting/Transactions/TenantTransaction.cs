@@ -61,6 +61,13 @@ public sealed partial class TenantTransaction
         && _reads.Count + _queries.Values.DistinctBy(q => (q.Key, q.Answer.Revision)).Count() + (_hasSeenOtherKind ? 1 : 0)
             <= Math.Max(1, _keysReadTogether));
 
+    /// <summary>The keys that the attempt has used, except queues.</summary>
+    internal TransactionFootprint Footprint => new()
+    {
+        Reads = [.. _reads.Keys, .. _queries.Values.Select(static query => (ReadOnlyMemory<byte>)query.Key)],
+        Writes = [.. _writes.Keys, .. _collections.Where(static pair => pair.Value.IsChanged).Select(static pair => pair.Key)],
+    };
+
     /// <summary>True if the delegate has ended.</summary>
     internal bool HasEnded => Volatile.Read(ref _state) == Ended;
 

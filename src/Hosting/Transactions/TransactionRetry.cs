@@ -1,43 +1,114 @@
-using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Transactions;
 
 /// <summary>
-/// Measures the timeout of a transaction and pauses between its attempts. The random pause has a bound that doubles with
-/// each attempt, so that competing transactions do not meet again.
+/// Measures the timeout of a transaction, and decides when its next attempt begins: when its keys are reserved, or else after a random pause
+/// whose bound doubles. Disposing it frees the keys.
 /// </summary>
-internal sealed class TransactionRetry(IOperationExecutor executor, long nanoseconds)
+internal sealed class TransactionRetry(TenantClient client, long nanoseconds) : IDisposable
 {
     private static readonly TimeSpan Shortest = TimeSpan.FromMilliseconds(1), Longest = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>A reservation lasts so long, and twice the time of the previous run.</summary>
+    private static readonly TimeSpan ShortestReservation = TimeSpan.FromMilliseconds(100);
 
     /// <summary>No timer runs for longer than 49 days.</summary>
     private static readonly TimeSpan LongestTimer = TimeSpan.FromDays(49);
 
-    private readonly long _began = executor.Now;
+    private readonly long _began = client.Executor.Now;
     private readonly Backoff _bounds = new(Shortest, Longest);
-    private int _attempts;
+    private TransactionReservation? _reservation;
+    private ReadOnlyMemory<byte> _changedKey;
+    private int _conflicts;
 
-    public ClientClock Clock => ClientClock.Of(executor);
+    // Values of Elapsed in the current attempt.
+    private TimeSpan _runBegan;
+    private TimeSpan? _commitBegan;
+
+    private TimeSpan? _quickestCommit;
+
+    public ClientClock Clock => ClientClock.Of(client.Executor);
+
+    public TimeSpan Elapsed => TimeSpan.FromTicks((client.Executor.Now - _began) / TimeSpan.NanosecondsPerTick);
 
     /// <summary>Remaining time, at least one tick, as options need it.</summary>
-    public TimeSpan Left => TimeSpan.FromTicks(Math.Max(1, (_began + nanoseconds - executor.Now) / TimeSpan.NanosecondsPerTick));
+    public TimeSpan Left => TimeSpan.FromTicks(Math.Max(1, (Timeout - Elapsed).Ticks));
+
+    /// <summary>
+    /// Time within which a commit must begin, because a later one could end as unknown. The commit gets a twentieth of the timeout, at most
+    /// 250 ms, and the time of the quickest earlier commit.
+    /// </summary>
+    public TimeSpan LeftUntilCommit => Timeout - Elapsed - _quickestCommit.GetValueOrDefault()
+        - TimeSpan.FromTicks(Math.Min(Timeout.Ticks / 20, 250 * TimeSpan.TicksPerMillisecond));
 
     /// <summary>
     /// Maximum time of one run of a delegate: the timeout of the transaction, but at least 1 s, because the first run
     /// includes the compilation of the code.
     /// </summary>
-    public TimeSpan LongestRun =>
-        TimeSpan.FromTicks(Math.Clamp(nanoseconds / TimeSpan.NanosecondsPerTick, TimeSpan.TicksPerSecond, LongestTimer.Ticks));
+    public TimeSpan LongestRun => TimeSpan.FromTicks(Math.Clamp(Timeout.Ticks, TimeSpan.TicksPerSecond, LongestTimer.Ticks));
 
-    /// <summary>Pauses after a failed attempt.</summary>
-    /// <exception cref="TransactionConflictException">There is no time for another attempt.</exception>
-    public async Task PauseAsync(ReadOnlyMemory<byte> key, CancellationToken cancellation)
+    /// <summary>True after the first failed attempt.</summary>
+    public bool HasConflicted => _conflicts > 0;
+
+    private TimeSpan Timeout => TimeSpan.FromTicks(nanoseconds / TimeSpan.NanosecondsPerTick);
+
+    /// <summary>Completes the batch of an attempt, which must be sent at once.</summary>
+    /// <exception cref="TransactionConflictException">Earlier attempts have left no time for the commit.</exception>
+    /// <exception cref="UnavailableException">The first attempt has left no time for it.</exception>
+    public void BeginCommit(TenantBatch batch)
     {
-        _attempts++;
-        var pause = Clock.Jitter(_bounds.Next());
-        if (Left <= pause)
-            throw new TransactionConflictException(key, _attempts, TimeSpan.FromTicks((executor.Now - _began) / TimeSpan.NanosecondsPerTick));
-        await Clock.DelayAsync(pause, cancellation).ConfigureAwait(false);
+        if (LeftUntilCommit <= TimeSpan.Zero && (HasConflicted || LongestRun <= Timeout))
+        {
+            throw HasConflicted ? new TransactionConflictException(_changedKey, _conflicts + 1, Elapsed) : new UnavailableException(
+                UnavailableCause.Other, "The delegate of the transaction has left too little of the timeout for the commit. Nothing was changed.");
+        }
+
+        _commitBegan = Elapsed;
+        if (_reservation is not null)
+            batch.EndReservation(_reservation.Id);
+    }
+
+    /// <summary>Waits after a failed attempt until the next one may begin.</summary>
+    /// <param name="key">The key that has changed.</param>
+    /// <param name="footprint">The keys to reserve; null for none.</param>
+    /// <param name="cancellation">Ends the wait.</param>
+    /// <exception cref="TransactionConflictException">There is no time for another attempt.</exception>
+    public async Task WaitAsync(ReadOnlyMemory<byte> key, TransactionFootprint? footprint, CancellationToken cancellation)
+    {
+        (_changedKey, _conflicts) = (key, _conflicts + 1);
+        if (Elapsed - _commitBegan is { } commit && (_quickestCommit is null || commit < _quickestCommit))
+            _quickestCommit = commit;
+        Release();
+        if (footprint is null || !await TryReserveAsync(footprint, (_commitBegan ?? Elapsed) - _runBegan, cancellation).ConfigureAwait(false))
+        {
+            Release();
+            var pause = Clock.Jitter(_bounds.Next());
+            if (LeftUntilCommit <= pause)
+                throw new TransactionConflictException(key, _conflicts, Elapsed);
+            await Clock.DelayAsync(pause, cancellation).ConfigureAwait(false);
+        }
+
+        (_runBegan, _commitBegan) = (Elapsed, null);
+    }
+
+    public void Dispose() => Release();
+
+    private async Task<bool> TryReserveAsync(TransactionFootprint footprint, TimeSpan lastRun, CancellationToken cancellation)
+    {
+        // A run that outlasts its reservation would delay other writers in vain.
+        if (client.Executor.FeatureLevel < FeatureLevel.Of(CommandKind.ReserveKeys) || lastRun.TotalMilliseconds >= ReserveKeysCommand.MaxDuration)
+            return false;
+        _reservation = new TransactionReservation(client, this);
+        return await _reservation.TryAcquireAsync(footprint, ShortestReservation + (2 * lastRun), cancellation).ConfigureAwait(false)
+            && LeftUntilCommit > TimeSpan.Zero;
+    }
+
+    private void Release()
+    {
+        _reservation?.Release();
+        _reservation = null;
     }
 }

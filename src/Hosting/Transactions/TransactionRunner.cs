@@ -26,7 +26,7 @@ internal static class TransactionRunner
             throw new InvalidOperationException(
                 "Transactions cannot be nested: the inner one would take effect even if the outer one failed. Use the delegate's own transaction.");
         client = client.Pin();
-        var retry = new TransactionRetry(client.Executor, TenantChecks.Nanoseconds(options.Timeout, client.Timeout));
+        using var retry = new TransactionRetry(client, TenantChecks.Nanoseconds(options.Timeout, client.Timeout));
         TransactionSnapshot? snapshot = null;
         while (true)
         {
@@ -50,8 +50,10 @@ internal static class TransactionRunner
                 return result;
             }
 
-            await retry.PauseAsync(key, cancellationToken).ConfigureAwait(false);
-            if (commits)
+            // Without writes, the snapshot usually lets the second attempt succeed.
+            var reserves = commits || retry.HasConflicted;
+            await retry.WaitAsync(key, reserves ? transaction.Footprint : null, cancellationToken).ConfigureAwait(false);
+            if (reserves)
                 // Reads all keys at once, which leaves little time for another change.
                 snapshot = transaction.ReadCount > 1
                     ? await client.ReadTogetherAsync(transaction, retry, cancellationToken).ConfigureAwait(false)
@@ -189,6 +191,7 @@ internal static class TransactionRunner
                 batch.Delete(key);
         }
 
+        retry.BeginCommit(batch);
         try
         {
             var (outcome, changed) = await client.SendAsync<(BatchOutcome, byte[]?)>(

@@ -57,9 +57,9 @@ public sealed class ClientPortTests : IAsyncLifetime
     [Fact]
     public async Task Only_the_commands_of_the_API_pass_and_only_queries_pass_with_a_read_only_token()
     {
-        const string Queries = "AwaitLock CountRange "
-            + "ElementBrowse ElementGet ElementRequire ElementScan Get ListGuards ListRange Preview QueueBrowse QueueList "
-            + "QueuePeek ReadTenure SampleKeys Scan SortedSetGet SortedSetRange StreamRange Watch";
+        const string Queries = "AwaitLock CountRange ElementBrowse ElementGet ElementRequire ElementScan EndReservation Get ListGuards ListRange "
+            + "Preview QueueBrowse QueueList QueuePeek ReadTenure ReserveKeys SampleKeys Scan SortedSetGet SortedSetRange "
+            + "SortedSetRequire StreamRange Watch";
         const string Writes = "AcquireLock AcquireLockBeyondQuota CompareAndSet Custom Delete DeleteListed "
             + "ElementPut ElementRemove Expire HashIncrement "
             + "Increment ListPop ListPush OpenSession Put PutBeyondQuota QueueAdd QueueAddBeyondQuota QueueCancel QueueClear "
@@ -75,7 +75,7 @@ public sealed class ClientPortTests : IAsyncLifetime
         Assert.Equal(inBatch, await ListAllowedAsync(c => writer.WriteAsync(Batch(c))));
         Assert.Equal(inBatch, await ListAllowedAsync(c => writer.TransactAsync(Encode(into => new BatchBuilder(into).Add(c, isRequired: true)))));
         Assert.Empty(await ListAllowedAsync(writer.TransactAsync));
-        Assert.Equal(queries, await ListAllowedAsync(c => reader.ReadAsync(c)));
+        Assert.Equal(queries.Except(["ReserveKeys"]), await ListAllowedAsync(c => reader.ReadAsync(c)));
         Assert.Equal(inBatch.Intersect(queries), await ListAllowedAsync(c => reader.TransactAsync(Batch(c))));
         Assert.Empty(await ListAllowedAsync(reader.SendWriteAsync));
         writer.Route = PartitionRoute.Catalogue;

@@ -59,6 +59,7 @@ internal static class LargestCommands
         or CommandKind.WatchGroup or CommandKind.DeleteListed or CommandKind.FenceTransaction
         or CommandKind.QueueCancel or CommandKind.SetWallLead
         or CommandKind.QueueRemove or CommandKind.QueueComplete or CommandKind.ConfirmResults or CommandKind.SetMemoryCeiling
+        or CommandKind.ReserveKeys or CommandKind.EndReservation
         // Other threads read the frozen state of a cut.
         or CommandKind.Cut or CommandKind.ResumeCut or CommandKind.UpdateCut or CommandKind.DescribeCut or CommandKind.SummarizeCut
         or CommandKind.ReadCut;
@@ -133,6 +134,8 @@ internal static class LargestCommands
         CommandKind.SortedSetCombine => On(Set(Most), Combining(into => SortedSetCombineCommand.Encode(into, CombineOperation.Union))),
         CommandKind.SortedSetGet => On(Scores(Many), With(Most, into => SortedSetGetCommand.Encode(into, Key), SortedSetGetCommand.AddMember)),
         CommandKind.SortedSetRange => On(Scores(Most), into => SortedSetRangeCommand.Encode(into, Key, MemberRange.All)),
+        CommandKind.SortedSetRequire =>
+            On(Scores(50_000), SortedSetSamples.Requiring([.. Key], [.. Enumerable.Range(0, 50_000).Select(i => (Name(i), (double)i))])),
         CommandKind.SortedSetRandom => On(Scores(Many), into => SortedSetRandomCommand.Encode(into, Key, -Most, 1)),
         _ => null,
     };

@@ -30,6 +30,18 @@ internal static class SortedSetSamples
 
     public static CommandSample Combine => Combining(into => SortedSetCombineCommand.Encode(into, CombineOperation.Difference));
 
+    public static CommandSample Require => On(Requiring([.. "scores"u8], [(LongMember, 1)]));
+
+    /// <summary>Encodes the check that a set begins with these members.</summary>
+    public static Action<PooledBuffer> Requiring(byte[] key, List<(byte[] Member, double Score)> members) => into =>
+    {
+        using PooledBuffer query = new(), items = new();
+        SortedSetRangeCommand.Encode(query, key, MemberRange.All, maxBytes: SortedSetRequireCommand.MaxPageBytes);
+        items.Write(new byte[3 * sizeof(long)]);
+        members.ForEach(member => MemberList.Write(items, member.Member, member.Score));
+        SortedSetRequireCommand.Encode(into, query.Span, items.Span, new MemberPageUse((uint)members.Count, HasEnd: false, HasPlaces: false));
+    };
+
     private static CommandSample Combining(Action<PooledBuffer> encode) => On(into =>
     {
         encode(into);

@@ -461,6 +461,8 @@ internal sealed class Replica : IReplicaAccess
             ReportMemory();
         _replicaChanges.CompleteIfCommitted();
         ServeReads();
+        if (Gate.HasReservations && !IsBusy)
+            ServeReservations();
         Publish();
     }
 
@@ -707,6 +709,20 @@ internal sealed class Replica : IReplicaAccess
         if (command.IsEntry)
             ServeReads();
         Schedule();
+    }
+
+    /// <summary>The writes that have waited for one reservation enter the log before the next one gets its answer.</summary>
+    private void ServeReservations()
+    {
+        if (Gate.ShouldRetryWaiting)
+        {
+            Transactions.RetryWaiting();
+            _context.Inbox.Post(_schedule);
+        }
+        else
+        {
+            Gate.Reservations.AnswerGranted();
+        }
     }
 
     private void ServeReads()

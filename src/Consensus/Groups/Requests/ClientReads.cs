@@ -113,7 +113,11 @@ internal sealed class ClientReads
     /// <summary>Number of the node that leads the group, as this node's replica knows it; 0 if unknown.</summary>
     private ulong Leader => ReplicaId.NodeOf(_core.LeaderId);
 
-    public void EnqueueRead(Operation operation) => _newReads.Add(operation);
+    public void EnqueueRead(Operation operation)
+    {
+        if (!KeyReservations.IsRequest(operation) || !TryForwardToLeader(operation))
+            _newReads.Add(operation);
+    }
 
     /// <summary>Adds a read that needs no confirmation by the leader.</summary>
     public void EnqueueStaleRead(Operation operation) => _readyReads.Add(operation);
@@ -374,6 +378,7 @@ internal sealed class ClientReads
 
     private List<Operation> TakeAll()
     {
+        _gate.Reservations.EndAll();
         var reads = _newReads.ToList();
         while (_rounds.TryDequeue(out var round))
             reads.AddRange(round.Operations);
@@ -527,6 +532,8 @@ internal sealed class ClientReads
         _view.CountWork(touched);
         if (operation.Result.Span[0] == (byte)ResultStatus.NotYet)
             Park(operation);
+        else if (KeyReservations.IsRequest(operation) && operation.Result.Span[0] == (byte)ResultStatus.Ok)
+            ServeReservation(operation);
         else if (MayLeaderRememberMore(operation))
             ForwardForChanges(operation);
         else
@@ -552,6 +559,19 @@ internal sealed class ClientReads
         operation.Result.Dispose();
         operation.Complete(OperationStatus.Deferred, null);
         return true;
+    }
+
+    private void ServeReservation(Operation operation)
+    {
+        if (_core.Role == RaftRole.Leader)
+        {
+            (operation as PeerRead)?.OnHeld();
+            _gate.Reservations.Serve(operation);
+        }
+        else if (!TryForwardToLeader(operation))
+        {
+            CompleteIfRoom(operation);
+        }
     }
 
     private void Park(Operation operation)

@@ -24,8 +24,8 @@ internal enum GateDecision
 }
 
 /// <summary>
-/// Delays commands that conflict with a transaction or arrive during a cut or a pause. The leader calls <see cref="Check"/>
-/// before it proposes a command.
+/// Delays commands that conflict with a transaction or a reservation, or arrive during a cut or a pause. The leader calls
+/// <see cref="Check"/> before it proposes a command.
 /// Used by the shard's thread only.
 /// </summary>
 /// <remarks>
@@ -80,6 +80,10 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     private readonly HashSet<ulong> _waitingWriteKeys = [];
     private readonly HashSet<uint> _waitingWritePartitions = [];
 
+    // Partitions of the writes that wait while there are reservations, each with the time of its oldest write. A later write of a whole
+    // partition queues behind them.
+    private readonly Dictionary<uint, long> _delayedPartitions = [];
+
     /// <summary>
     /// True if a transaction has ended or a request has stopped waiting since <see cref="ResetWaiting"/>. The waiting
     /// requests are then checked again.
@@ -88,8 +92,13 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
 
     public WaitingVotes WaitingVotes { get; } = new(time);
 
+    public KeyReservations Reservations => field ??= new(group, machine, core, time, OnWaitAbandoned);
+
     /// <summary>Monotonic time of the next <see cref="Tick"/>.</summary>
-    public long NextDeadline => _cut.NextDeadline;
+    public long NextDeadline => Math.Min(_cut.NextDeadline, Reservations.NextDeadline);
+
+    /// <summary>True if keys are reserved, or writes still wait after a reservation.</summary>
+    public bool HasReservations => Reservations.HasAny || _delayedPartitions.Count > 0;
 
     private bool HasTransactions => _preparingKeys.Count > 0 || machine.PreparedCount > 0 || _ranges.HasPreparingRanges;
 
@@ -103,7 +112,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
             return GateDecision.Wait;
         if (core.Role == RaftRole.Leader && _pause.TryHold(command))
             return GateDecision.Wait;
-        if (!HasTransactions || core.Role != RaftRole.Leader)
+        if ((!HasTransactions && !HasReservations) || core.Role != RaftRole.Leader)
             return GateDecision.Propose;
         // A query for the outcome of a vote waits until the transaction has ended.
         if (IsOutcomeQuery(command))
@@ -116,6 +125,14 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         // The transaction holds the keys itself: the first reply was lost, and the session knows the result.
         if (isTransaction && (isHeld || _scope.HasRanges || _scope.Completions.Count > 0) && machine.HasVoted(command))
             return GateDecision.Propose;
+        if (HasReservations)
+        {
+            isHeld |= Reservations.MustWait(command, since, out var isCommit);
+            if (isCommit && !isHeld && !IsPreparing())
+                return GateDecision.Propose;
+            isHeld |= IsReserved(_delayedPartitions, _scope.Partitions, since);
+        }
+
         // Read-only transactions share the lock on a key. A waiting writer blocks new readers, so readers cannot starve it.
         var mustWait = isHeld || (isTransaction
             && (IsReserved(_reservedKeys, _scope.Keys, since)
@@ -128,6 +145,8 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         if (!mustWait && !IsPreparing() && (isTransaction || !IsBehindAnother(command)))
             return GateDecision.Propose;
         Sometimes.Reached(Sometimes.RequestHeld);
+        if (HasReservations)
+            Reserve(_delayedPartitions, _scope.BatchPartitions.Count > 0 ? _scope.BatchPartitions : [CommandEnvelope.Partition(command)], since);
         // A single key is free for a moment after each transaction. Several keys might never be free at the same time,
         // so they are reserved.
         if (isTransaction || _scope.Keys.Count > 1)
@@ -214,6 +233,8 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         ResetOnNewTerm();
         ShouldRetryWaiting |= _cut.OnProposed(command, index, time.Now);
         _pause.OnProposed(command, index);
+        if (Reservations.HasAny)
+            Reservations.OnProposed(command, index);
         if (CommandEnvelope.Kind(command) == CommandKind.FenceTransaction)
             _lastFence = index;
         if (CommandEnvelope.Kind(command) == CommandKind.EndTransactions)
@@ -260,6 +281,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     public void OnLeadershipChanged()
     {
         ResetOnNewTerm();
+        Reservations.EndAll();
         ShouldRetryWaiting = true;
     }
 
@@ -273,8 +295,12 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         _isClosed = false;
     }
 
-    /// <summary>Ends a cut that has held commands for long enough.</summary>
-    public void Tick(long now) => ShouldRetryWaiting |= _cut.Expire(now);
+    /// <summary>Ends a cut or a reservation that has held commands for long enough.</summary>
+    public void Tick(long now)
+    {
+        ShouldRetryWaiting |= _cut.Expire(now);
+        Reservations.Expire(now);
+    }
 
     /// <summary>A request has stopped waiting without being proposed.</summary>
     public void OnWaitAbandoned() => ShouldRetryWaiting = true;
@@ -291,6 +317,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         _reservedPartitions.Clear();
         _waitingWriteKeys.Clear();
         _waitingWritePartitions.Clear();
+        _delayedPartitions.Clear();
     }
 
     private static void Reserve<T>(Dictionary<T, long> reserved, List<T> names, long since)

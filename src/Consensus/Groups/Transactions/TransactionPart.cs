@@ -80,6 +80,17 @@ internal sealed class TransactionPart : IDisposable
         for (var i = 0; i < batch.CommandCount; i++)
         {
             BatchCommand.TryReadCommand(ref rest, out var kind, out var body);
+            if (kind == CommandKind.EndReservation && found.Count > 0 && i == batch.CommandCount - 1 && EndReservationCommand.TryRead(body, out _))
+            {
+                foreach (var each in found.Values)
+                {
+                    each._builder.Add(kind, body);
+                    each._commands.Add(i);
+                }
+
+                continue;
+            }
+
             // Another thread may change the routes, so the part must get the route with which the keys were compared.
             var keys = new RequestKeys(transaction.RouterOfPart((int)batch.ConditionCount + i));
             if (kind == CommandKind.RangeRequire && RangeRequireCommand.TryRead(body, out var range))

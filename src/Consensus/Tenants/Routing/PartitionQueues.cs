@@ -36,7 +36,8 @@ internal sealed class PartitionQueues(RouterWork work, string tenant, Action onD
 
     /// <summary>True if later operations wait for this one's answer. A read that waits for a change or a lock can take any time.</summary>
     public static bool IsOrdered(Operation operation) => operation.Kind == OperationKind.Write
-        || (operation.Kind == OperationKind.Read && CommandEnvelope.Kind(operation.Command.Span) is not (CommandKind.Watch or CommandKind.AwaitLock));
+        || (operation.Kind == OperationKind.Read
+            && CommandEnvelope.Kind(operation.Command.Span) is not (CommandKind.Watch or CommandKind.AwaitLock or CommandKind.ReserveKeys));
 
     /// <summary>True if a flight began before the cluster had tenures, and it has them now. From any thread.</summary>
     public bool LacksTenure(Flight flight) => flight.Tenure == 0 && work.Executor.FeatureLevel >= CommandEnvelope.TenureLevel;

@@ -64,7 +64,12 @@ internal sealed class WaitingOperation(Operation operation)
             }
             else
             {
+            {
+            // The end of a reservation goes wherever the other parts go.
+            if (kind != CommandKind.EndReservation || parts.Count == 0)
                 parts.AddRange(PartsOf(kind, command));
+        }
+
             }
         }
 

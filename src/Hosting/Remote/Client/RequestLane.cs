@@ -46,6 +46,7 @@ internal sealed class RequestLane(GroupSender group, LaneKind kind)
             (CommandKind.QueueSettle, _) when QueueSettleCommand.IsRenewal(operation.Command.Span) => LaneKind.Renewal,
             (_, OperationKind.Write) => LaneKind.Write,
             (CommandKind.Watch or CommandKind.WatchGroup or CommandKind.AwaitLock or CommandKind.ReadTenure, _) => null,
+            (CommandKind.ReserveKeys or CommandKind.EndReservation, _) => null,
             (CommandKind.QueuePeek, _) => LaneKind.Peek,
             (_, OperationKind.StaleRead) => LaneKind.StaleRead,
             _ => LaneKind.Read,

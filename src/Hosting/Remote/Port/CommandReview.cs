@@ -41,6 +41,7 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
 
     /// <summary>True if the command waits, or continues or ends work that the quota has admitted. The library decides how often it is sent.</summary>
     public readonly bool IsFollowUp => operation.CommandKind is CommandKind.Watch or CommandKind.AwaitLock or CommandKind.ReadTenure
+        or CommandKind.ReserveKeys or CommandKind.EndReservation
         or CommandKind.RenewLock or CommandKind.ReleaseLock or CommandKind.WithdrawClaim || QueueExchangeCommand.OnlySettles(operation.Command.Span)
         || operation is { CommandKind: CommandKind.QueuePeek, IsClaimedFollowUp: true };
 
@@ -151,6 +152,8 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
             Refusal = NotForClients;
         else if (!kind.IsReadOnly() && (grant.Role == TokenRole.ReadOnly || operation.Kind != OperationKind.Write))
             Refusal = grant.Role == TokenRole.ReadOnly ? ReadOnlyToken : NotForClients;
+        else if (kind == CommandKind.ReserveKeys && grant.Role == TokenRole.ReadOnly)
+            Refusal = ReadOnlyToken;
         if (Refusal is not null)
             return;
         Operations += kind == CommandKind.QueueExchange && QueueExchangeCommand.TryRead(body, out var adding) ? Math.Max(adding.MessageCount, 1) : 1;

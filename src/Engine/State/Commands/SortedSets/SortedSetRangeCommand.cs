@@ -24,7 +24,7 @@ public readonly ref struct SortedSetRangeCommand : IRecordCommand<SortedSetRange
     public MemberRange Range { get; private init; }
 
     /// <summary>Number of members after which the page ends. With 0 the command only counts.</summary>
-    public uint MaxCount { get; private init; }
+    public uint MaxCount { get; internal init; }
 
     /// <summary>Bytes after which the page ends. They do not prevent the first member.</summary>
     public uint MaxBytes { get; private init; }
@@ -58,7 +58,9 @@ public readonly ref struct SortedSetRangeCommand : IRecordCommand<SortedSetRange
         return true;
     }
 
-    void ICommand<SortedSetRangeCommand>.Apply(CommandContext context)
+    void ICommand<SortedSetRangeCommand>.Apply(CommandContext context) => Apply(context);
+
+    internal void Apply(CommandContext context)
     {
         if (!QueueMembers.TryOpen(context, Key))
             return;
@@ -86,7 +88,7 @@ public readonly ref struct SortedSetRangeCommand : IRecordCommand<SortedSetRange
             CollectionResult.SetHasMore(result.WritableSpan[body..]);
     }
 
-    private long EstimateCost(StoredRecords records) => Math.Min(
+    internal long EstimateCost(StoredRecords records) => Math.Min(
         SortedSetCost.OfReading(records, Key, Math.Min(SortedSetCost.CountMembers(records, Key, Range).Selected, MaxCount)),
         MaxBytes + SortedSetCost.OfReading(records, Key, 1));
 }

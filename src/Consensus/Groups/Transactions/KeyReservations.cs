@@ -1,0 +1,188 @@
+using RaftKv.Consensus.Groups.Clock;
+using RaftKv.Consensus.Raft;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Transactions;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
+using RaftKv.Engine.State.Transactions;
+
+namespace RaftKv.Consensus.Groups.Transactions;
+
+/// <summary>
+/// Keys that a leader keeps unchanged for the next attempts of transactions that have lost a conflict. Reservations only delay writes, and are
+/// not replicated: each commit still checks its reads. Used by the shard's thread only.
+/// </summary>
+/// <remarks>
+/// Invariant: a write waits only for reservations that were granted before it came, however many others wait (<c>KeyReservationTests</c>).
+/// Invariant: the commit of a reservation waits for no reservation, so two holders never wait for each other (<c>KeyReservationTests</c>).
+/// </remarks>
+internal sealed class KeyReservations(uint group, StateMachine machine, RaftCore core, ShardTime time, Action retryWrites)
+{
+    /// <summary>Further keys of a command count as reserved without a comparison.</summary>
+    private const int MaxComparedKeys = 256;
+
+    private readonly Dictionary<uint, ReservationQueue> _queues = [];
+
+    // What Inspect has found: granted reservations whose reads the command changes, and the reservations that it ends.
+    private readonly HashSet<Reservation> _affected = [];
+    private readonly Dictionary<uint, ulong> _ended = [];
+    private int _comparedKeys;
+
+    public bool HasAny => _queues.Count > 0;
+
+    /// <summary>Monotonic time of the next <see cref="Expire"/>.</summary>
+    public long NextDeadline { get; private set; } = long.MaxValue;
+
+    /// <summary>True for a query that must go to <see cref="Serve"/> on the leader.</summary>
+    public static bool IsRequest(Operation read) => CommandEnvelope.Kind(read.Command.Span) is CommandKind.ReserveKeys or CommandKind.EndReservation;
+
+    /// <summary>Takes over a request that the state machine has answered with Ok.</summary>
+    public void Serve(Operation request)
+    {
+        var partition = CommandEnvelope.Partition(request.Command.Span);
+        var body = request.Command.Span[CommandEnvelope.Size..];
+        if (CommandEnvelope.Kind(request.Command.Span) == CommandKind.EndReservation)
+        {
+            EndReservationCommand.TryRead(body, out var end);
+            End(partition, end.Id);
+            request.Complete(OperationStatus.Completed, null);
+            return;
+        }
+
+        ReserveKeysCommand.TryRead(body, out var command);
+        // A request that is sent again must not wait for its first copy.
+        End(partition, command.Id);
+        if (!_queues.TryGetValue(partition, out var queue))
+            _queues.Add(partition, queue = new ReservationQueue());
+        var reservation = new Reservation(request, command, time.Now);
+        NextDeadline = Math.Min(NextDeadline, reservation.Deadline);
+        queue.Add(reservation, time.Now);
+    }
+
+    /// <summary>True if a command that came at <paramref name="since"/> changes reserved keys.</summary>
+    /// <param name="isCommit">True if the command is the commit of a reservation. It must pass the writes that wait for it.</param>
+    public bool MustWait(ReadOnlySpan<byte> command, long since, out bool isCommit)
+    {
+        Inspect(command);
+        isCommit = _ended.Count > 0;
+        return !isCommit && _affected.Any(reservation => reservation.GrantedAt < since);
+    }
+
+    public void OnProposed(ReadOnlySpan<byte> command, ulong index)
+    {
+        Inspect(command);
+        foreach (var (partition, id) in _ended)
+            End(partition, id);
+        // The next reservations are granted now.
+        if (_ended.Count > 0)
+            Inspect(command);
+        foreach (var reservation in _affected)
+        {
+            reservation.AwaitedIndex = index;
+            if (CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction)
+                reservation.AwaitedVotes.Add(new VoteId(group, CommandEnvelope.Session(command), CommandEnvelope.Sequence(command)));
+        }
+    }
+
+    /// <summary>Grants reservations, and answers those whose earlier writes have ended. Call it after the waiting writes were retried.</summary>
+    public void AnswerGranted()
+    {
+        foreach (var queue in _queues.Values)
+        {
+            queue.GrantNext(time.Now, core.LastIndex);
+            foreach (var reservation in queue.Granted)
+            {
+                if (reservation.Request is null || reservation.AwaitedIndex > machine.Applied.Index
+                    || reservation.AwaitedVotes.Exists(vote => machine.FindPrepared(vote) is not null))
+                    continue;
+                reservation.Answer(ReservationAnswer.Granted, time.Now);
+                NextDeadline = Math.Min(NextDeadline, reservation.Deadline);
+            }
+        }
+    }
+
+    /// <summary>Answers the requests that have waited long enough, and ends the reservations whose time is over.</summary>
+    public void Expire(long now)
+    {
+        foreach (var (partition, queue) in _queues)
+        {
+            foreach (var late in queue.Granted.Where(reservation => reservation.Deadline <= now))
+                late.Answer(ReservationAnswer.Granted, now);
+            Remove(partition, queue, reservation => reservation.Deadline <= now);
+        }
+
+        NextDeadline = _queues.Values.SelectMany(static queue => queue.All).Min(static reservation => (long?)reservation.Deadline) ?? long.MaxValue;
+    }
+
+    /// <summary>Ends all reservations. The waiting callers ask the next leader.</summary>
+    public void EndAll()
+    {
+        foreach (var (partition, queue) in _queues)
+            Remove(partition, queue, static _ => true);
+        NextDeadline = long.MaxValue;
+    }
+
+    private void End(uint partition, ulong id)
+    {
+        if (_queues.TryGetValue(partition, out var queue))
+            Remove(partition, queue, reservation => reservation.Id == id);
+    }
+
+    private void Remove(uint partition, ReservationQueue queue, Predicate<Reservation> matches)
+    {
+        if (queue.Remove(matches, time.Now))
+        {
+            queue.GrantNext(time.Now, core.LastIndex);
+            retryWrites();
+        }
+
+        if (queue.IsEmpty)
+            _queues.Remove(partition);
+    }
+
+    private void Inspect(ReadOnlySpan<byte> command)
+    {
+        _affected.Clear();
+        _ended.Clear();
+        _comparedKeys = 0;
+        if (command.Length < CommandEnvelope.Size)
+            return;
+        if (!CommandBatches.TryRead(command, out var batches))
+        {
+            Inspect(CommandEnvelope.Partition(command), CommandEnvelope.Kind(command), command[CommandEnvelope.Size..]);
+            return;
+        }
+
+        while (batches.TryReadNext(out var partition, out var batch))
+        {
+            if (!_queues.ContainsKey(partition))
+                continue;
+            foreach (var (kind, body) in batch)
+                Inspect(partition, kind, body);
+        }
+    }
+
+    private void Inspect(uint partition, CommandKind kind, ReadOnlySpan<byte> body)
+    {
+        if (kind == CommandKind.EndReservation && EndReservationCommand.TryRead(body, out var end))
+            _ended[partition] = end.Id;
+        // A lock can lie in a reserved range, and must not expire because of it.
+        if (_comparedKeys > MaxComparedKeys || kind.IsReadOnly() || kind.IsUrgent() || kind is CommandKind.RenewLock or CommandKind.RenewLocks
+            || !_queues.TryGetValue(partition, out var queue))
+            return;
+        foreach (var key in CommandTable.ReadKeys(kind, body))
+        {
+            if (++_comparedKeys > MaxComparedKeys)
+            {
+                _affected.UnionWith(queue.Granted);
+                return;
+            }
+
+            foreach (var reservation in queue.Granted)
+            {
+                if (reservation.Reads.Contains(key))
+                    _affected.Add(reservation);
+            }
+        }
+    }
+}

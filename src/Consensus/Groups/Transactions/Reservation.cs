@@ -1,0 +1,62 @@
+using RaftKv.Engine.State.Commands.Transactions;
+using RaftKv.Engine.State.Transactions;
+
+namespace RaftKv.Consensus.Groups.Transactions;
+
+/// <summary>One attempt of a transaction in a <see cref="ReservationQueue"/>. Times are monotonic nanoseconds.</summary>
+internal sealed class Reservation
+{
+    /// <summary>Longest time without an answer. A waiting caller then asks again, so a dead one leaves the queue.</summary>
+    private const long MaxWait = 200_000_000;
+
+    /// <summary>Approximate memory beside the command.</summary>
+    private const int OwnBytes = 512;
+
+    private readonly long _duration;
+    private readonly KeyCover _writes;
+
+    public Reservation(Operation request, ReserveKeysCommand command, long now)
+    {
+        (Request, Id, Reads, _writes) = (request, command.Id, command.Reads, command.Writes);
+        (BeganAt, _duration) = (now - (command.Age * 1_000_000L), command.Duration * 1_000_000L);
+        (Deadline, Bytes) = (Math.Min(now + MaxWait, request.Deadline), OwnBytes + request.Command.Length);
+    }
+
+    public ulong Id { get; }
+
+    public KeyCover Reads { get; }
+
+    public long BeganAt { get; }
+
+    public int Bytes { get; }
+
+    /// <summary>The request; null after its answer.</summary>
+    public Operation? Request { get; private set; }
+
+    /// <summary>Latest time of the answer. After the answer, the end of the reservation.</summary>
+    public long Deadline { get; private set; }
+
+    /// <summary>Writes that arrive after this time wait.</summary>
+    public long GrantedAt { get; private set; }
+
+    /// <summary>Index of the last entry that may change the keys. The answer waits until it is applied.</summary>
+    public ulong AwaitedIndex { get; set; }
+
+    /// <summary>Votes that change the keys. The answer waits until their transactions have ended.</summary>
+    public List<VoteId> AwaitedVotes { get; } = [];
+
+    public bool ConflictsWith(Reservation other) => Reads.Overlaps(other._writes) || other.Reads.Overlaps(_writes);
+
+    public void Grant(long now, ulong lastIndex) =>
+        (GrantedAt, AwaitedIndex, Deadline) = (now, lastIndex, Math.Min(now + MaxWait, Request!.Deadline));
+
+    /// <summary>Completes the request, unless it has its answer.</summary>
+    public void Answer(ReservationAnswer answer, long now)
+    {
+        if (Request is not { } request)
+            return;
+        (Request, Deadline) = (null, now + _duration);
+        ReserveKeysCommand.SetAnswer(request.Result, answer);
+        request.Complete(OperationStatus.Completed, null);
+    }
+}
