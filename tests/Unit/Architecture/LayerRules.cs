@@ -148,6 +148,7 @@ internal static class LayerRules
         ("src/Hosting/Locks", [.. Client, $"{Hosting}/Watches"]),
         ("src/Hosting/Locks/Medallion", [$"{Hosting}/Api", $"{Hosting}/Requests", $"{Hosting}/Locks"]),
         ("src/Hosting/Transactions", [.. Client, $"{Hosting}/Locks"]),
+        ("src/Hosting/Indexes", [.. Client, $"{Hosting}/Transactions"]),
         ("src/Hosting/Collections", [.. Client, $"{Hosting}/Watches", $"{Hosting}/Transactions"]),
         ("src/Hosting/Catalogue", [.. Client, $"{Hosting}/Watches", $"{Hosting}/Transactions"]),
         ("src/Hosting/Audit", [.. Client, $"{Hosting}/Catalogue"]),

@@ -1,0 +1,95 @@
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
+
+namespace RaftKv.Hosting.Indexes;
+
+/// <summary>
+/// Runs long work as short transactions, each for one page of keys. The pages shrink at conflicts, quotas and limits. Not thread-safe.
+/// </summary>
+internal sealed class IndexSteps(RecordStore store, CancellationToken cancellationToken)
+{
+    private const int FirstSize = 16, MaxSize = 512, MaxFailures = 12;
+
+    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(50), LongestPause = TimeSpan.FromSeconds(1);
+
+    private int _size = FirstSize;
+
+    /// <summary>Repeats a step until it succeeds. The step must be safe to repeat after it has taken effect.</summary>
+    public async Task<T> RetryAsync<T>(Func<Task<T>> step)
+    {
+        var (client, pauses) = (store.Client, new Backoff(FirstPause, LongestPause));
+        for (var failures = 1; ; failures++)
+        {
+            // The other half of the quota stays for the tenant's other calls.
+            if (client.Limiter?.TimeUntilHalfFull is { Ticks: > 0 } wait)
+                await client.Clock.DelayAsync(wait, cancellationToken).ConfigureAwait(false);
+            try
+            {
+                var result = await step().ConfigureAwait(false);
+                _size = Math.Min(_size + (_size / 4) + 1, MaxSize);
+                return result;
+            }
+            catch (RaftKvException e) when (
+                failures < MaxFailures && (e.IsOutage() || Obstacles.Of(e) == Obstacle.Throttled || (e is LimitExceededException && _size > 1)))
+            {
+                _size = Math.Max(_size / 2, 1);
+                await client.Clock.DelayAsync(pauses.Next(), cancellationToken).ConfigureAwait(false);
+            }
+        }
+    }
+
+    /// <summary>Visits all keys of a range, and returns their number. <paramref name="onCommitted"/> gets the result of each visit.</summary>
+    public async Task<long> WalkAsync<T>(KeyRange range, Func<TenantTransaction, IndexStep, Task<T>> visit, Action<T> onCommitted)
+    {
+        var (count, continuation) = (0L, default(string));
+        do
+        {
+            var (step, result) = await RetryAsync(() => VisitAsync(range, continuation, visit)).ConfigureAwait(false);
+            onCommitted(result);
+            (count, continuation) = (count + step.Count, step.Continuation);
+        }
+        while (continuation is not null);
+        return count;
+    }
+
+    /// <summary>Reads the next page outside a transaction, so that new keys cause no conflict, and visits it in one.</summary>
+    public async Task<(IndexStep Step, T Result)> VisitAsync<T>(
+        KeyRange range, string? continuation, Func<TenantTransaction, IndexStep, Task<T>> visit)
+    {
+        while (true)
+        {
+            var known = await store.ReadIndexesAsync(default, cancellationToken).ConfigureAwait(false);
+            var options = new ScanOptions { KeysOnly = true, Limit = _size, Continuation = continuation };
+            var page = await store.Client.GetPageAsync(range, options, cancellationToken).ConfigureAwait(false);
+            KeyEntry[] keys = [.. page.Items.Where(item => item.Entry.Kind == KeyKind.Value)];
+            var (count, attempts) = (keys.Length, 0);
+            var visited = await store.Client.TransactAsync<(IndexStep, T)?>(async transaction =>
+            {
+                if (attempts++ > 0)
+                    keys = await KeepUnchangedAsync(keys).ConfigureAwait(false);
+                // A restore changes the revisions of all keys, also that of the definitions.
+                if (!known.IsSame((await store.ReadIndexesAsync(transaction).ConfigureAwait(false)).Entry))
+                    return null;
+                var step = new IndexStep(known.Stored, [.. keys.Select(key => key.Key)], count, page.Continuation);
+                return (step, await visit(transaction, step).ConfigureAwait(false));
+            }, default, cancellationToken).ConfigureAwait(false);
+            if (visited is { } done)
+                return done;
+        }
+    }
+
+    /// <summary>Leaves out the keys that were written since the scan. Their writers have set all entries, so a busy key stops no step.</summary>
+    private async Task<KeyEntry[]> KeepUnchangedAsync(KeyEntry[] keys)
+    {
+        var now = await store.Client.GetPlainAsync([.. keys.Select(key => key.Key)], default, cancellationToken).ConfigureAwait(false);
+        return [.. keys.Where((key, i) => now[i]?.Revision == key.Entry.Revision)];
+    }
+}
+
+/// <summary>The work of one transaction.</summary>
+/// <param name="Stored">The definitions, which the transaction requires.</param>
+/// <param name="Keys">The keys to visit.</param>
+/// <param name="Count">Number of keys in the page, with those that need no visit.</param>
+/// <param name="Continuation">Place of the next step; null after the last.</param>
+internal sealed record IndexStep(StoredIndexes Stored, ReadOnlyMemory<byte>[] Keys, int Count, string? Continuation);

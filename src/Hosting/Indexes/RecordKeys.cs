@@ -1,0 +1,125 @@
+using System.Buffers.Binary;
+using System.IO.Hashing;
+using System.Text;
+using System.Text.Json;
+using RaftKv.Consensus.Placement;
+using RaftKv.Engine.Buffers;
+
+namespace RaftKv.Hosting.Indexes;
+
+/// <summary>The key that an index gives to a record.</summary>
+/// <param name="Index">The index.</param>
+/// <param name="Key">Key of the entry.</param>
+/// <param name="IsUnique">True if all records with these values get this key. Otherwise it ends with the key of the record.</param>
+internal readonly record struct EntryKey(IndexDefinition Index, byte[] Key, bool IsUnique);
+
+/// <summary>The keys of a record set, and the values of its entries. See docs/inside/indexes.md.</summary>
+internal sealed class RecordKeys
+{
+    public const string DefinitionsRoot = "~indexes/";
+
+    private const int HashBytes = sizeof(ulong);
+
+    private static readonly JsonDocumentOptions Lenient =
+        new() { AllowTrailingCommas = true, CommentHandling = JsonCommentHandling.Skip, MaxDepth = 1000 };
+
+    public RecordKeys(string prefix)
+    {
+        PrefixBytes = StrictText.Encode(prefix, nameof(prefix));
+        if (!IsPrefix(prefix))
+            throw new ArgumentException("The prefix of records cannot be empty, begin with ~, or contain U+0000.", nameof(prefix));
+        Prefix = prefix;
+        Definitions = Encoding.UTF8.GetBytes(DefinitionsRoot + prefix);
+    }
+
+    public string Prefix { get; }
+
+    public byte[] PrefixBytes { get; }
+
+    public byte[] Definitions { get; }
+
+    /// <summary>True if records, entries and definitions are always in one partition.</summary>
+    public bool HasTag => KeyPartitioner.HasTag(PrefixBytes);
+
+    public KeyRange Records => KeyRange.Prefix(PrefixBytes);
+
+    public static bool IsPrefix(string prefix) => prefix is [not '~', ..] && !prefix.Contains('\0', StringComparison.Ordinal);
+
+    /// <summary>Returns null if the bytes are no JSON.</summary>
+    public static JsonDocument? TryParse(ReadOnlyMemory<byte> record)
+    {
+        try
+        {
+            return JsonDocument.Parse(record, Lenient);
+        }
+        catch (JsonException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>True if the entry was written for exactly this content of its record.</summary>
+    public static bool IsWrittenFor(KeyEntry entry, Entry record) =>
+        BinaryPrimitives.TryReadUInt64BigEndian(entry.Entry.Value.Span, out var hash) && hash == HashOf(entry.Key.Span, record.Value.Span);
+
+    public byte[] RecordKey(string key) => [.. PrefixBytes, .. StrictText.Encode(key, nameof(key))];
+
+    public string NameOf(ReadOnlyMemory<byte> recordKey) => Encoding.UTF8.GetString(recordKey.Span[PrefixBytes.Length..]);
+
+    /// <summary>Returns the key of an index's <see cref="BuildState"/>. The keys of its entries begin with it.</summary>
+    public byte[] HeadOf(uint id) => [.. "~index/"u8, .. PrefixBytes, 0, (byte)(id >> 24), (byte)(id >> 16), (byte)(id >> 8), (byte)id];
+
+    public KeyRange EntriesOf(uint id) => KeyRange.Prefix(HeadOf(id)).After(HeadOf(id), isReverse: false);
+
+    /// <summary>Returns the key of the record that an entry names.</summary>
+    public ReadOnlyMemory<byte> OwnerOf(Entry entry)
+    {
+        byte[] key = [.. PrefixBytes, .. entry.Value.Span[Math.Min(HashBytes, entry.Value.Length)..]];
+        return key;
+    }
+
+    public byte[] EntryValue(byte[] entryKey, ReadOnlyMemory<byte> recordKey, ReadOnlyMemory<byte> record)
+    {
+        var value = new byte[HashBytes + recordKey.Length - PrefixBytes.Length];
+        BinaryPrimitives.WriteUInt64BigEndian(value, HashOf(entryKey, record.Span));
+        recordKey.Span[PrefixBytes.Length..].CopyTo(value.AsSpan(HashBytes));
+        return value;
+    }
+
+    /// <summary>Returns one key for each index. A missing record, and a value that is no JSON object, have none.</summary>
+    public EntryKey[] EntryKeys(ReadOnlySpan<IndexDefinition> indexes, ReadOnlyMemory<byte> recordKey, ReadOnlyMemory<byte>? record)
+    {
+        using var json = record is { } bytes && !indexes.IsEmpty ? TryParse(bytes) : null;
+        if (json?.RootElement is not { ValueKind: JsonValueKind.Object } root)
+            return [];
+        var keys = new EntryKey[indexes.Length];
+        using var key = new PooledBuffer();
+        try
+        {
+            for (var i = 0; i < keys.Length; i++)
+            {
+                key.Clear();
+                key.Write(HeadOf(indexes[i].Id));
+                var isUnique = indexes[i].WriteValues(key, root);
+                if (!isUnique)
+                    key.Write(recordKey.Span[PrefixBytes.Length..]);
+                keys[i] = new EntryKey(indexes[i], key.Span.ToArray(), isUnique);
+            }
+
+            return keys;
+        }
+        catch (InvalidOperationException)
+        {
+            // The parser finds invalid Unicode only when a string is read.
+            return [];
+        }
+    }
+
+    /// <summary>True if the record that an entry names has the values of the entry.</summary>
+    public bool IsHit(IndexDefinition index, KeyEntry entry, Entry? record) => record is { } found
+        && (IsWrittenFor(entry, found)
+            || (EntryKeys([index], OwnerOf(entry.Entry), found.Value) is [var right] && entry.Key.Span.SequenceEqual(right.Key)));
+
+    private static ulong HashOf(ReadOnlySpan<byte> entryKey, ReadOnlySpan<byte> record) =>
+        XxHash3.HashToUInt64(record, unchecked((long)XxHash3.HashToUInt64(entryKey)));
+}

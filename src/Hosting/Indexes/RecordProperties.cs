@@ -1,0 +1,122 @@
+using System.Globalization;
+using System.Runtime.CompilerServices;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using System.Text.Json.Serialization.Metadata;
+
+namespace RaftKv.Hosting.Indexes;
+
+/// <summary>Translates the application's properties and values to JSON, by the metadata of its serializer.</summary>
+internal static class RecordProperties
+{
+    private static readonly object[] Numbers =
+        [(byte)0, (sbyte)0, (short)0, (ushort)0, 0, 0u, 0L, 0UL, Int128.Zero, UInt128.Zero, Half.Zero, 0f, 0d, 0m];
+
+    private static readonly Dictionary<Type, (FieldKind Kind, object Default)> KnownTypes = Numbers
+        .Select(zero => (Kind: FieldKind.Number, Default: zero))
+        .Concat<(FieldKind Kind, object Default)>([
+            (FieldKind.Text, ""), (FieldKind.Text, '\0'), (FieldKind.Guid, Guid.Empty), (FieldKind.Other, false),
+            (FieldKind.Date, DateTime.MinValue), (FieldKind.Date, DateTimeOffset.MinValue), (FieldKind.Date, DateOnly.MinValue),
+            (FieldKind.Duration, TimeSpan.Zero), (FieldKind.Duration, TimeOnly.MinValue)])
+        .ToDictionary(known => known.Default.GetType());
+
+    private static readonly ConditionalWeakTable<JsonPropertyInfo, JsonTypeInfo> Types = [];
+
+    /// <summary>Returns the field for a path of names in C# or in JSON.</summary>
+    /// <exception cref="ArgumentException">The property does not exist, or cannot be indexed.</exception>
+    public static IndexField FieldOf(JsonTypeInfo record, string path)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(path);
+        var (type, steps) = (record, new List<JsonPropertyInfo>());
+        foreach (var name in FindByJsonName(record, path) is null ? path.Split('.') : [path])
+        {
+            steps.Add(FindByName(type, name) ?? throw new ArgumentException($"The JSON of {type.Type.Name} has no property {name}. "
+                + $"It has: {string.Join(", ", type.Properties.Where(IsStored).Select(property => property.Name))}."));
+            type = TypeOf(steps[^1]);
+        }
+
+        if (type.Kind != JsonTypeInfoKind.None)
+            throw new ArgumentException($"The property {path} is a list or an object. An index needs single values.");
+        var kind = KnownTypes.TryGetValue(Plain(type.Type), out var known) ? known.Kind : FieldKind.Other;
+        return new([.. steps.Select(step => step.Name)], kind, record.Options.PropertyNameCaseInsensitive, OmittedValueOf(steps[^1]));
+    }
+
+    /// <summary>Returns a value as a record would store it; null if its type does not fit.</summary>
+    /// <param name="record">Type of the records; null for the console, whose values are text.</param>
+    /// <param name="field">The property.</param>
+    /// <param name="value">The value.</param>
+    /// <param name="isExact">True if the property's own converter has written the value.</param>
+    public static JsonElement? ToJson(JsonTypeInfo? record, IndexField field, object value, out bool isExact)
+    {
+        var type = record;
+        foreach (var name in field.Path)
+            type = type is not null && FindByJsonName(type, name) is { } property ? TypeOf(property) : null;
+        isExact = type is not null && Plain(type.Type).IsInstanceOfType(value) && IsFinite(value);
+        if (isExact)
+            return JsonSerializer.SerializeToElement(value, type!);
+        if (type is not null && field.Kind == FieldKind.Other)
+            return null;
+        if (value is string text)
+            return (field.Kind == FieldKind.Other ? TryParse(text) : null) ?? Quote(text);
+        if (!KnownTypes.TryGetValue(value.GetType(), out var known) || known.Kind != field.Kind)
+            return null;
+        return value is IFormattable formattable
+            ? Quote(formattable.ToString(known.Kind == FieldKind.Date || value is TimeOnly ? "O" : null, CultureInfo.InvariantCulture))
+            : JsonSerializer.SerializeToElement((bool)value, IndexJson.Default.Boolean);
+    }
+
+    public static JsonElement Quote(string text) => JsonSerializer.SerializeToElement(text, IndexJson.Default.String);
+
+    private static JsonElement? TryParse(string text)
+    {
+        using var json = RecordKeys.TryParse(Encoding.UTF8.GetBytes(text));
+        return json?.RootElement is { ValueKind: JsonValueKind.Number or JsonValueKind.True or JsonValueKind.False } root ? root.Clone() : null;
+    }
+
+    // The serializer refuses infinity by default, but it is a usual bound.
+    private static bool IsFinite(object value) =>
+        value is not (double.PositiveInfinity or double.NegativeInfinity or float.PositiveInfinity or float.NegativeInfinity);
+
+    private static Type Plain(Type type) => Nullable.GetUnderlyingType(type) ?? type;
+
+    private static bool IsStored(JsonPropertyInfo property) => property is { Get: not null, IsExtensionData: false };
+
+    private static JsonPropertyInfo? FindByJsonName(JsonTypeInfo type, string name)
+    {
+        if (type.Kind != JsonTypeInfoKind.Object)
+            return null;
+        var properties = (type.ElementType is { } inNullable ? type.Options.GetTypeInfo(inNullable) : type).Properties;
+        for (var i = 0; i < properties.Count; i++)
+        {
+            if (properties[i].Name == name && IsStored(properties[i]))
+                return properties[i];
+        }
+
+        return null;
+    }
+
+    private static JsonPropertyInfo? FindByName(JsonTypeInfo type, string name) => FindByJsonName(type, name)
+        ?? FindByJsonName(type, type.Options.PropertyNamingPolicy?.ConvertName(name) ?? name)
+        ?? type.Properties.FirstOrDefault(
+            property => IsStored(property) && (property.AttributeProvider as System.Reflection.MemberInfo)?.Name == name);
+
+    private static JsonTypeInfo TypeOf(JsonPropertyInfo property) => Types.GetOrAdd(property, static p =>
+    {
+        if (p.CustomConverter is not { } converter)
+            return p.Options.GetTypeInfo(p.PropertyType);
+        var options = new JsonSerializerOptions(p.Options);
+        options.Converters.Insert(0, converter);
+        return options.GetTypeInfo(p.PropertyType);
+    });
+
+    private static JsonElement? OmittedValueOf(JsonPropertyInfo property)
+    {
+        var type = property.PropertyType;
+        var canOmit = property.ShouldSerialize is not null || property.Options.DefaultIgnoreCondition == JsonIgnoreCondition.WhenWritingDefault;
+        if (!canOmit || !type.IsValueType || Plain(type) != type)
+            return null;
+        var zero = type.IsEnum ? Enum.ToObject(type, 0) : KnownTypes.TryGetValue(type, out var known) ? known.Default : null;
+        return zero is null ? null : JsonSerializer.SerializeToElement(zero, TypeOf(property));
+    }
+}

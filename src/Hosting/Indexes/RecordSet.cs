@@ -1,0 +1,117 @@
+using System.Text.Json.Serialization.Metadata;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Transactions;
+
+namespace RaftKv.Hosting.Indexes;
+
+/// <summary>The JSON records of a tenant with one prefix, and their indexes. Keys have no prefix here. Thread-safe.</summary>
+/// <remarks>
+/// Each write is a transaction that maintains all stored indexes, also those that this program does not know. Inside another transaction,
+/// use <see cref="In"/>. Reads of an index throw an <see cref="IndexNotReadyException"/> unless it is ready, and an
+/// <see cref="ArgumentException"/> if the values or the continuation do not fit it.
+/// </remarks>
+/// <typeparam name="T">Type of the records.</typeparam>
+public sealed class RecordSet<T>
+{
+    private readonly RecordStore _store;
+    private readonly RecordType<T> _type;
+
+    internal RecordSet(RecordStore store, JsonTypeInfo<T> type) => (_store, _type) = (store, new RecordType<T>(store, type));
+
+    /// <summary>Returns a record; null if it does not exist or has expired.</summary>
+    public ValueTask<RecordEntry<T>?> GetAsync(string key, ReadOptions options = default, CancellationToken cancellationToken = default) =>
+        _type.ReadAsync(key, _store.Client.GetAsync(_store.Keys.RecordKey(key), options, cancellationToken));
+
+    /// <summary>Writes a record and its entries.</summary>
+    /// <returns>False if <see cref="WriteOptions.Condition"/> does not hold. Nothing was changed then.</returns>
+    /// <exception cref="DuplicateValueException">Another record has the same values in a unique index.</exception>
+    public ValueTask<bool> PutAsync(string key, T value, WriteOptions options = default, CancellationToken cancellationToken = default)
+    {
+        var (whole, bytes, inner) = (_store.Keys.RecordKey(key), _type.Serialize(value), options with { Timeout = null, Lock = default });
+        _store.CheckPut(whole, bytes, inner);
+        return WriteAsync(whole, bytes, inner, new RequestOptions { Timeout = options.Timeout, Lock = options.Lock }, cancellationToken);
+    }
+
+    /// <summary>Removes a record and its entries.</summary>
+    /// <returns>True if the record existed.</returns>
+    public ValueTask<bool> DeleteAsync(string key, RequestOptions options = default, CancellationToken cancellationToken = default) =>
+        WriteAsync(_store.Keys.RecordKey(key), null, new WriteOptions { Condition = WriteCondition.IfPresent }, options, cancellationToken);
+
+    /// <summary>Returns the first record that has a value in the first property of an index; null if there is none.</summary>
+    public ValueTask<RecordEntry<T>?> FindAsync(
+        string index, object? value, ReadOptions options = default, CancellationToken cancellationToken = default) =>
+        FindAsync(index, IndexRange.Of([value]), options, cancellationToken);
+
+    /// <summary>Returns the first record in a range of an index; null if there is none.</summary>
+    public ValueTask<RecordEntry<T>?> FindAsync(
+        string index, IndexRange range, ReadOptions options = default, CancellationToken cancellationToken = default) =>
+        _type.ReadFirstAsync(Reader(index, range, default).GetPageAsync(
+            new ScanOptions { Limit = 1, Consistency = options.Consistency, Timeout = options.Timeout }, cancellationToken));
+
+    /// <summary>Returns the next records in a range of an index: up to <see cref="ScanOptions.Limit"/>, 100 by default.</summary>
+    /// <remarks>The continuation reveals the key and the indexed values of the last record.</remarks>
+    public ValueTask<RangePage<RecordEntry<T>>> GetPageAsync(
+        string index, IndexRange range, ScanOptions options = default, CancellationToken cancellationToken = default) =>
+        _type.ReadPageAsync(Reader(index, range, options).GetPageAsync(options, cancellationToken));
+
+    /// <summary>Lists the records in a range of an index, page by page. A record that keeps its indexed values meanwhile is listed once.</summary>
+    public IAsyncEnumerable<RecordEntry<T>> ScanAsync(
+        string index, IndexRange range, ScanOptions options = default, CancellationToken cancellationToken = default) =>
+        _type.ReadAll(Reader(index, range, options).ScanAsync(options, cancellationToken));
+
+    /// <summary>Returns the same records as part of a transaction.</summary>
+    /// <exception cref="ArgumentException">The transaction belongs to another tenant.</exception>
+    public TransactionRecords<T> In(TenantTransaction transaction)
+    {
+        ArgumentNullException.ThrowIfNull(transaction);
+        return transaction.TryAdmit(_store.Client)
+            ? new(_store, _type, transaction)
+            : throw new ArgumentException("The transaction belongs to another tenant than the records.", nameof(transaction));
+    }
+
+    /// <summary>Stores the definition of an index unless it exists, and builds the index until it is ready. Writes continue meanwhile.</summary>
+    /// <param name="name">Name of the index, 1 to 100 characters. A set has up to 64 indexes.</param>
+    /// <param name="properties">1 to 16 properties, by their names in C# or in JSON. Dots lead into nested objects.</param>
+    /// <param name="options">Options of the index.</param>
+    /// <param name="cancellationToken">Interrupts the build. The next call on any instance continues it.</param>
+    /// <exception cref="ArgumentException">A property does not exist, or is a list or an object.</exception>
+    /// <exception cref="InvalidOperationException">The name has another definition.</exception>
+    /// <exception cref="DuplicateValueException">The index is unique, but the records are not. The index stays half-built.</exception>
+    /// <exception cref="IndexNotReadyException">The index was dropped during its build.</exception>
+    public Task AddIndexAsync(
+        string name, IReadOnlyList<string> properties, IndexOptions options = default, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(name);
+        ArgumentNullException.ThrowIfNull(properties);
+        if (name.Length is 0 or > IndexBuilder.MaxNameLength || !StrictText.IsValid(name))
+            throw new ArgumentException($"The name of an index has 1 to {IndexBuilder.MaxNameLength} valid characters.", nameof(name));
+        if (properties.Count is 0 or > IndexBuilder.MaxFields)
+            throw new ArgumentException($"An index has 1 to {IndexBuilder.MaxFields} properties.", nameof(properties));
+        var index = new IndexDefinition(0, name, [.. properties.Select(_type.FieldOf)], options.Unique, options.IgnoreCase, IsReady: false);
+        return new IndexBuilder(_store.Pin(), cancellationToken).AddAsync(index, options.Progress);
+    }
+
+    /// <summary>Ends an index at once, and then deletes its entries. After an interruption, another call deletes the rest.</summary>
+    /// <returns>True if the index existed.</returns>
+    public Task<bool> DropIndexAsync(string name, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(name);
+        return new IndexBuilder(_store.Pin(), cancellationToken).DropAsync(name);
+    }
+
+    /// <summary>Returns the stored indexes, with the progress of their builds.</summary>
+    public Task<IReadOnlyList<IndexDescription>> ListIndexesAsync(CancellationToken cancellationToken = default) =>
+        _store.Pin().DescribeAsync(cancellationToken);
+
+    /// <summary>Compares all ready indexes with the records. Writes continue meanwhile.</summary>
+    /// <param name="repair">True to add the missing entries and remove the stale ones. Records are never changed.</param>
+    /// <param name="cancellationToken">Ends the work. The repairs up to then stay.</param>
+    public Task<IndexReport> VerifyIndexesAsync(bool repair = false, CancellationToken cancellationToken = default) =>
+        _store.Pin().VerifyAsync(repair, cancellationToken);
+
+    private DirectIndexReader Reader(string index, IndexRange range, ScanOptions options) => new(_store, _type.QueryOf(index, range, options));
+
+    private ValueTask<bool> WriteAsync(
+        byte[] key, ReadOnlyMemory<byte>? value, WriteOptions options, RequestOptions request, CancellationToken cancellationToken) =>
+        new(_store.Client.TransactAsync(transaction => _store.WriteAsync(transaction, key, value, options).AsTask(), request, cancellationToken));
+}

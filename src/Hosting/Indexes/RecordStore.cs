@@ -1,0 +1,64 @@
+using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
+using RaftKv.Consensus.Groups;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
+
+namespace RaftKv.Hosting.Indexes;
+
+/// <summary>The definitions of a record set as one read has returned them.</summary>
+internal sealed record KnownIndexes(Entry? Entry, StoredIndexes Stored)
+{
+    public bool IsSame(Entry? other) =>
+        Entry?.Revision == other?.Revision && Entry.GetValueOrDefault().Value.Span.SequenceEqual(other.GetValueOrDefault().Value.Span);
+}
+
+/// <summary>A record set without its type: the tenant, the keys, and the cached definitions. Thread-safe.</summary>
+/// <remarks>Invariant: each read and write checks the cached definitions against the stored ones (<c>IndexBuildTests</c>).</remarks>
+internal sealed class RecordStore(TenantClient client, string prefix)
+{
+    private const int MaxCachedSets = 256;
+
+    private static readonly ConditionalWeakTable<IKeyRouter, ConcurrentDictionary<string, KnownIndexes>> ByTenant = [];
+
+    private readonly ConcurrentDictionary<string, KnownIndexes> _cache = ByTenant.GetOrAdd(client.Keys.ByName, static _ => new(1, 1));
+
+    public TenantClient Client => client;
+
+    public RecordKeys Keys { get; } = new(prefix);
+
+    public KnownIndexes? Cached => _cache.TryGetValue(Keys.Prefix, out var known) ? known : null;
+
+    /// <summary>Returns a store that stays with the tenant which answers first.</summary>
+    public RecordStore Pin() => new(client.Pin(), Keys.Prefix);
+
+    public async ValueTask<KnownIndexes> ReadIndexesAsync(ReadOptions options, CancellationToken cancellationToken) =>
+        Remember(await client.GetAsync(Keys.Definitions, options, cancellationToken).ConfigureAwait(false));
+
+    /// <summary>Reads the definitions, which the transaction's commit then requires.</summary>
+    public async ValueTask<KnownIndexes> ReadIndexesAsync(TenantTransaction transaction) =>
+        Remember(await transaction.GetAsync(Keys.Definitions).ConfigureAwait(false));
+
+    public async Task<IReadOnlyList<IndexDescription>> DescribeAsync(CancellationToken cancellationToken)
+    {
+        var descriptions = new List<IndexDescription>();
+        foreach (var index in (await ReadIndexesAsync(default, cancellationToken).ConfigureAwait(false)).Stored.Indexes)
+        {
+            var head = Keys.HeadOf(index.Id);
+            var build = await client.GetAsync(head, default(ReadOptions), cancellationToken).ConfigureAwait(false);
+            descriptions.Add(index.Describe(Keys.Prefix, BuildState.Read(head, build)));
+        }
+
+        return descriptions;
+    }
+
+    public KnownIndexes Remember(Entry? entry)
+    {
+        if (Cached is { } known && known.IsSame(entry))
+            return known;
+        if (_cache.Count >= MaxCachedSets)
+            _cache.Clear();
+        return _cache[Keys.Prefix] = new KnownIndexes(entry, StoredIndexes.Read(Keys.Definitions, entry));
+    }
+}

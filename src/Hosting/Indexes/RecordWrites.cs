@@ -1,0 +1,122 @@
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
+
+namespace RaftKv.Hosting.Indexes;
+
+/// <summary>Changes a record and its entries in a transaction.</summary>
+/// <remarks>
+/// Invariant: after a write, the record has an entry in each stored index, ready or not (<c>IndexBuildTests</c>).
+/// Invariant: an entry never expires before its record (<c>RecordSetTests</c>).
+/// </remarks>
+internal static class RecordWrites
+{
+    // Two groups stamp a transaction at different times, and each log time can run 1 % fast or slow.
+    private const int DriftDivisor = 40;
+    private static readonly TimeSpan Margin = TimeSpan.FromSeconds(30);
+
+    /// <summary>Writes a record, or removes it if the value is null. Returns false if the condition does not hold.</summary>
+    public static async ValueTask<bool> WriteAsync(
+        this RecordStore store, TenantTransaction transaction, byte[] key, ReadOnlyMemory<byte>? value, WriteOptions options)
+    {
+        var keys = store.Keys;
+        var indexes = (await store.ReadIndexesAsync(transaction).ConfigureAwait(false)).Stored.Indexes;
+        var added = keys.EntryKeys(indexes, key, value);
+        var old = await transaction.GetAsync(key).ConfigureAwait(false);
+        if (options.Condition == (old is null ? WriteCondition.IfPresent : WriteCondition.IfAbsent))
+            return false;
+        var removed = new List<byte[]>();
+        foreach (var entry in keys.EntryKeys(indexes, key, old?.Value))
+        {
+            if (!Array.Exists(added, kept => kept.Key.AsSpan().SequenceEqual(entry.Key))
+                && await store.FindOtherOwnerAsync(transaction, entry, key).ConfigureAwait(false) is null)
+                removed.Add(entry.Key);
+        }
+
+        foreach (var entry in added)
+        {
+            store.Client.CheckKey(entry.Key);
+            if (await store.FindDuplicateAsync(transaction, entry, key, value!.Value).ConfigureAwait(false) is { } duplicate)
+                throw new DuplicateValueException([duplicate], "Nothing was changed.");
+        }
+
+        // If the transaction reaches its limit here and the delegate goes on, this order leaves only stale entries.
+        if (value is { } record)
+        {
+            var expiry = store.ExpiryOfEntries(transaction, key, options with { KeepExpiry = options.KeepExpiry && old is not null });
+            foreach (var entry in added)
+                transaction.Put(entry.Key, keys.EntryValue(entry.Key, key, record), expiry);
+            transaction.Put(key, record, options with { Condition = WriteCondition.None });
+        }
+        else
+        {
+            transaction.Delete(key);
+        }
+
+        foreach (var entry in removed)
+            transaction.Delete(entry);
+        return true;
+    }
+
+    /// <summary>Checks the arguments of a put before it changes anything.</summary>
+    public static void CheckPut(this RecordStore store, byte[] key, ReadOnlyMemory<byte> value, WriteOptions options)
+    {
+        store.Client.CheckKey(key);
+        TenantChecks.Value(store.Client.Limits, value.Length);
+        TenantChecks.PartOfBatch(options);
+        TenantChecks.Expiry(options);
+        if (options.Lease != default && !store.Keys.HasTag)
+            throw new ArgumentException("Lease needs records and entries in one partition: give the prefix of the set a {tag}.", nameof(options));
+    }
+
+    /// <summary>Returns null if the record may take the entry.</summary>
+    public static async ValueTask<IndexDuplicate?> FindDuplicateAsync(
+        this RecordStore store, TenantTransaction transaction, EntryKey entry, ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> record)
+    {
+        if (await store.FindOtherOwnerAsync(transaction, entry, key).ConfigureAwait(false) is not { } other)
+            return null;
+        using var json = RecordKeys.TryParse(record)!;
+        var text = string.Join(", ", entry.Index.Fields.Select(field => field.ValueIn(json.RootElement).ToString()));
+        return new IndexDuplicate
+        {
+            Index = entry.Index.Name,
+            Value = string.Concat(text.EnumerateRunes().Take(OrderedValues.OrderedBytes)),
+            Key = store.Keys.NameOf(key),
+            OtherKey = other,
+        };
+    }
+
+    /// <summary>Returns the expiry for the entries of a record that has been read.</summary>
+    public static WriteOptions ExpiryOfEntries(this RecordStore store, ReadOnlyMemory<byte> key, Entry? record)
+    {
+        if (record?.ExpiresAt is not { } end)
+            return default;
+        var time = store.Client.Executor.TimeOf(store.Client.RouteOf(key.Span).Group);
+        var left = end - DateTimeOffset.FromUnixTimeMilliseconds(time.Now == 0 ? store.Client.WallNow : time.ToWall(time.Now));
+        return Outlasting(left > TimeSpan.Zero ? left : TimeSpan.Zero);
+    }
+
+    private static WriteOptions ExpiryOfEntries(this RecordStore store, TenantTransaction transaction, byte[] key, WriteOptions options)
+    {
+        if (options.KeepExpiry && transaction.Writes.TryGetValue(key, out var earlier))
+            options = earlier.Options;
+        return options.KeepExpiry ? store.ExpiryOfEntries(key, transaction.Reads.GetValueOrDefault(key))
+            : options.ExpiresAfter is { } time ? Outlasting(time)
+            : new WriteOptions { Lease = options.Lease };
+    }
+
+    private static WriteOptions Outlasting(TimeSpan time) =>
+        time > TimeSpan.MaxValue / 2 ? default : new WriteOptions { ExpiresAfter = time + (time / DriftDivisor) + Margin };
+
+    /// <summary>Returns the name of another record that holds a unique entry and still has its values.</summary>
+    private static async ValueTask<string?> FindOtherOwnerAsync(
+        this RecordStore store, TenantTransaction transaction, EntryKey entry, ReadOnlyMemory<byte> key)
+    {
+        if (!entry.IsUnique || await transaction.GetAsync(entry.Key).ConfigureAwait(false) is not { } stored)
+            return null;
+        var owner = store.Keys.OwnerOf(stored);
+        if (owner.Span.SequenceEqual(key.Span))
+            return null;
+        var record = (await transaction.GetPlainAsync([owner]).ConfigureAwait(false))[0];
+        return store.Keys.IsHit(entry.Index, new KeyEntry(entry.Key, stored), record) ? store.Keys.NameOf(owner) : null;
+    }
+}

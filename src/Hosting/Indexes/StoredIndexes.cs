@@ -1,0 +1,74 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using System.Text.Json.Serialization.Metadata;
+using RaftKv.Engine;
+
+namespace RaftKv.Hosting.Indexes;
+
+/// <summary>All indexes of a record set. Persisted as JSON.</summary>
+/// <remarks>Invariant: an id is used once, so the entries of a dropped index never belong to a later one (<c>IndexBuildTests</c>).</remarks>
+internal sealed record StoredIndexes(int Version, uint NextId, IndexDefinition[] Indexes)
+{
+    private const int CurrentVersion = 1;
+
+    private static readonly StoredIndexes None = new(CurrentVersion, 1, []);
+
+    public static StoredIndexes Read(byte[] key, Entry? stored) =>
+        stored is { } entry ? IndexJson.Read(key, entry, IndexJson.Default.StoredIndexes, IsValid) : None;
+
+    public IndexDefinition? Find(string name)
+    {
+        foreach (var index in Indexes)
+        {
+            if (index.Name == name)
+                return index;
+        }
+
+        return null;
+    }
+
+    public byte[] ToBytes() => JsonSerializer.SerializeToUtf8Bytes(this, IndexJson.Default.StoredIndexes);
+
+    private static bool IsValid(StoredIndexes stored) => stored.Version == CurrentVersion && stored.Indexes.All(index =>
+        index is { Fields.Length: > 0 } && index.Id < stored.NextId
+        && index.Fields.All(field => field is { Path.Length: > 0 } && field.Path.All(name => name is not null) && Enum.IsDefined(field.Kind)));
+}
+
+/// <summary>The position of a build. Persisted as JSON, apart from the definitions, so that a step repeats no write.</summary>
+/// <param name="Continuation">Place of the next step; null before the first step and after the last.</param>
+/// <param name="Records">Number of records that the build has passed.</param>
+/// <param name="Duplicates">The first records that got no entry.</param>
+internal sealed record BuildState(string? Continuation, long Records, IndexDuplicate[] Duplicates)
+{
+    public static BuildState Read(byte[] key, Entry? stored) => stored is { } entry
+        ? IndexJson.Read(key, entry, IndexJson.Default.BuildState, static state => state.Duplicates.All(duplicate => duplicate is not null))
+        : new(null, 0, []);
+
+    public bool HasFailed() => Continuation is null && Duplicates.Length > 0;
+
+    public byte[] ToBytes() => JsonSerializer.SerializeToUtf8Bytes(this, IndexJson.Default.BuildState);
+}
+
+/// <summary>Serializes the stored state of indexes.</summary>
+[JsonSourceGenerationOptions(
+    PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, RespectNullableAnnotations = true, RespectRequiredConstructorParameters = true)]
+[JsonSerializable(typeof(StoredIndexes))]
+[JsonSerializable(typeof(BuildState))]
+internal sealed partial class IndexJson : JsonSerializerContext
+{
+    public static T Read<T>(byte[] key, Entry entry, JsonTypeInfo<T> type, Func<T, bool> isValid)
+        where T : class
+    {
+        try
+        {
+            return JsonSerializer.Deserialize(entry.Value.Span, type) is { } value && isValid(value) ? value : throw Unreadable(key);
+        }
+        catch (JsonException)
+        {
+            throw Unreadable(key);
+        }
+    }
+
+    private static WrongValueException Unreadable(byte[] key) =>
+        new($"The key '{PrintableText.OfKey(key)}' describes indexes, but was overwritten or comes from a later version of RaftKv.") { Key = key };
+}
