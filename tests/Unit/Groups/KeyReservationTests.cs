@@ -1,0 +1,130 @@
+using System.Text;
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Commands.Transactions;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Transactions;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Groups;
+
+/// <summary>A leader keeps reserved keys unchanged, for a short time and for the oldest transaction first.</summary>
+public sealed class KeyReservationTests : IDisposable
+{
+    private readonly ShardFixture _node = new() { FeatureLevel = FeatureLevel.Current };
+
+    public KeyReservationTests() => _node.Run(1_000);
+
+    public void Dispose() => _node.Dispose();
+
+    [Fact]
+    public void A_write_in_a_reserved_range_waits_until_the_time_of_a_silent_holder_is_over()
+    {
+        Assert.Equal(ReservationAnswer.Granted, AnswerOf(Reserve(1, "b-d", "x")));
+        var (inside, outside, read) = (_node.Write("c", "1"), _node.Write("e", "1"), _node.Read("c"));
+        _node.Run(80);
+        Assert.Equal((false, true, true), (HasEnded(inside), HasEnded(outside), HasEnded(read)));
+        _node.Run(30);
+        Assert.True(HasEnded(inside));
+        Assert.False(_node.Replica.Gate.HasReservations);
+    }
+
+    [Fact]
+    public void A_write_waits_for_one_holder_and_the_oldest_transaction_comes_next()
+    {
+        Reserve(1, "a", "a");
+        var (young, old) = (Reserve(2, "a", "a"), Reserve(3, "a", "a", age: 1_000));
+        var write = Run(_node.Write("a", "plain"));
+        Assert.True(HasEnded(Commit(1, "a")));
+        Assert.Equal((true, true, false), (HasEnded(write), HasEnded(old), HasEnded(young)));
+        Assert.Equal("plain"u8, new CommandResult(Run(_node.Read("a")).Result.Span).Value);
+        Run(_node.Query(into => EndReservationCommand.Encode(into, 3)));
+        Assert.Equal(ReservationAnswer.Granted, AnswerOf(young));
+    }
+
+    [Fact]
+    public void Readers_share_a_key_but_pass_no_waiting_writer()
+    {
+        Assert.True(HasEnded(Reserve(1, "a", "x")));
+        Assert.True(HasEnded(Reserve(2, "a", "y")));
+        Assert.False(HasEnded(Reserve(3, "a", "a")));
+        Assert.False(HasEnded(Reserve(4, "a", "z")));
+    }
+
+    [Fact]
+    public void A_holder_that_writes_other_keys_than_it_has_announced_does_not_wait()
+    {
+        Reserve(1, "a", "a");
+        Reserve(2, "b", "b");
+        Assert.True(HasEnded(Commit(1, "b")));
+    }
+
+    [Fact]
+    public void A_write_of_the_whole_partition_stays_behind_a_waiting_write()
+    {
+        Reserve(1, "a", "a");
+        _node.Write("a", "1");
+        var clear = _node.Ask(into => ClearCommand.Encode(into));
+        _node.Run(200);
+        Assert.True(HasEnded(clear));
+        Assert.Equal(ResultStatus.NotFound, new CommandResult(Run(_node.Read("a")).Result.Span).Status);
+    }
+
+    [Fact]
+    public void A_full_queue_refuses_and_callers_that_do_not_ask_again_leave_it()
+    {
+        var all = Enumerable.Range(1, 1_200).Select(id => _node.Query(Encode((ulong)id, "a", "a", 0))).ToList();
+        _node.Run(450);
+        Assert.Equal((ReservationAnswer.NotYet, ReservationAnswer.Refused), (AnswerOf(all[9]), AnswerOf(all[^1])));
+        Assert.False(_node.Replica.Gate.HasReservations);
+    }
+
+    [Fact]
+    public void A_cover_of_many_long_keys_contains_them_and_keeps_prefixes_apart()
+    {
+        var keys = Enumerable.Range(0, 300).Select(i => $"{"az"[i % 2]}/{i}{new string('x', i)}").ToArray();
+        using var encoded = new PooledBuffer();
+        Cover(keys).Write(encoded);
+        var reader = new ByteReader(encoded.Span);
+        var cover = KeyCover.Read(ref reader)!;
+        Assert.All(keys, key => Assert.True(cover.Contains(Bytes(key).Span) && cover.Overlaps(Cover(key))));
+        Assert.False(cover.Contains("m"u8) || cover.Overlaps(Cover("b-y")));
+    }
+
+    private static bool HasEnded(Operation operation) => operation.Status == OperationStatus.Completed;
+
+    private static ReservationAnswer AnswerOf(Operation request)
+    {
+        Assert.True(HasEnded(request));
+        return (ReservationAnswer)new CommandResult(request.Result.Span).Number;
+    }
+
+    private static ReadOnlyMemory<byte> Bytes(string text) => Encoding.UTF8.GetBytes(text);
+
+    private static KeyCover Cover(params string[] ranges) => KeyCover.Of(ranges.Select(r => (Bytes(r.Split('-')[0]), Bytes(r.Split('-')[^1]))));
+
+    private static Action<PooledBuffer> Encode(ulong id, string reads, string writes, uint age) =>
+        into => new ReserveKeysCommand { Id = id, Age = age, Duration = 100, Reads = Cover(reads), Writes = Cover(writes) }.Encode(into);
+
+    private Operation Reserve(ulong id, string reads, string writes, uint age = 0) => Run(_node.Query(Encode(id, reads, writes, age)));
+
+    private Operation Commit(ulong id, string key) => Run(_node.Ask(into =>
+    {
+        using PooledBuffer put = new(), end = new();
+        PutCommand.Encode(put, Bytes(key).Span, "committed"u8);
+        EndReservationCommand.Encode(end, id);
+        var batch = new BatchBuilder(into, allOrNothing: true);
+        batch.Add(put.Span);
+        batch.Add(end.Span);
+    }));
+
+    private Operation Run(Operation operation)
+    {
+        _node.Run(5);
+        return operation;
+    }
+}
