@@ -95,7 +95,7 @@ internal sealed class RangeRead(RangeQuery query)
     }
 
     /// <summary>True if all keys of a range begin with the same bytes up to the end of a {tag}.</summary>
-    private static bool HasOneTag(KeyRange range)
+    public static bool HasOneTag(KeyRange range)
     {
         var from = range.From.Span;
         var taggedBytes = from.IndexOf((byte)'{') + KeyPartitioner.TagOf(from).Length + 2;

@@ -65,6 +65,7 @@ public sealed partial class TenantTransaction
     internal TransactionFootprint Footprint => new()
     {
         Reads = [.. _reads.Keys, .. _queries.Values.Select(static query => (ReadOnlyMemory<byte>)query.Key)],
+        Ranges = [.. Ranges.Select(static read => read.Query.Range)],
         Writes = [.. _writes.Keys, .. _collections.Where(static pair => pair.Value.IsChanged).Select(static pair => pair.Key)],
     };
 

@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State.Transactions;
+using Interval = (System.ReadOnlyMemory<byte> First, System.ReadOnlyMemory<byte> Last);
 
 namespace RaftKv.Hosting.Transactions;
 
@@ -8,7 +9,7 @@ internal sealed class TransactionFootprint
 {
     public List<ReadOnlyMemory<byte>> Reads { get; init; } = [];
 
-    /// <summary>Ranges that were read.</summary>
+    /// <summary>Ranges that were scanned. The next attempt may stop at another key, so they are whole.</summary>
     public List<KeyRange> Ranges { get; init; } = [];
 
     public List<ReadOnlyMemory<byte>> Writes { get; init; } = [];
@@ -18,8 +19,10 @@ internal sealed class TransactionFootprint
     /// </summary>
     public List<(int Partition, KeyCover Reads, KeyCover Writes)> Divide(IKeyRouter router)
     {
-        var (reads, writes) = (ByRoute(Reads), ByRoute(Writes));
-        var ranges = Ranges.ConvertAll(static range => (range.From, range.End.IsEmpty ? KeyCover.NoEnd : range.End));
+        var byTag = Ranges.ToLookup(RangeRead.HasOneTag, static range => (range.From, range.End.IsEmpty ? KeyCover.NoEnd : range.End));
+        var reads = ByRoute(Reads.Select(static key => (key, key)).Concat(byTag[true]));
+        var writes = ByRoute(Writes.Select(static key => (key, key)));
+        var ranges = byTag[false].ToList();
         return
         [
             .. Enumerable.Range(0, router.Partitions).Select(index => (Index: index, Route: router.RouteOfPartition(index)))
@@ -28,7 +31,7 @@ internal sealed class TransactionFootprint
                 .Select(p => (p.Index, KeyCover.Of(reads[p.Route].Concat(ranges)), KeyCover.Of(writes[p.Route]))),
         ];
 
-        ILookup<PartitionRoute, (ReadOnlyMemory<byte>, ReadOnlyMemory<byte>)> ByRoute(List<ReadOnlyMemory<byte>> keys) =>
-            keys.ToLookup(key => router.RouteOf(router.HashOf(key.Span)), static key => (key, key));
+        ILookup<PartitionRoute, Interval> ByRoute(IEnumerable<Interval> intervals) =>
+            intervals.ToLookup(interval => router.RouteOf(router.HashOf(interval.First.Span)));
     }
 }

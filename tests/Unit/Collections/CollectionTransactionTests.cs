@@ -143,6 +143,21 @@ public sealed class CollectionTransactionTests : IAsyncLifetime
     }
 
     [ApiFact]
+    public async Task A_transaction_commits_although_another_write_of_its_keys_begins_in_each_attempt()
+    {
+        var others = new List<Task>();
+        await _tenant.TransactAsync(async tx =>
+        {
+            await _tenant.Hash("h").In(tx).IncrementAsync("n");
+            tx.Put("count", $"{await tx.CountAsync(KeyRange.Prefix("r/"))}");
+            others.Add(_tenant.Hash("h").IncrementAsync("n").AsTask());
+            others.Add(_tenant.PutAsync($"r/{others.Count}", "").AsTask());
+        });
+        await Task.WhenAll(others);
+        Assert.Equal((others.Count / 2) + 1, await _tenant.Hash("h").IncrementAsync("n", 0));
+    }
+
+    [ApiFact]
     public async Task Concurrent_transactions_move_each_element_once()
     {
         var (waiting, done) = (_tenant.List("waiting"), _tenant.List("done"));

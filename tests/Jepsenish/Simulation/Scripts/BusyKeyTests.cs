@@ -59,6 +59,16 @@ public sealed class BusyKeyTests(ITestOutputHelper output)
     });
 
     [Theory]
+    [InlineData("1{a}", "1{a}", "1{a}")]
+    [InlineData("", "1", "2")]
+    public void Each_caller_gets_to_add_to_a_range_that_all_have_counted(string prefix, string even, string odd) => Play(3, 2, 5, stage =>
+    {
+        var done = Repeat(stage, stage.Machines, 2 * Second, (tenant, caller) => tenant.TransactAsync(async tx =>
+            tx.Put($"{(caller % 2 == 0 ? even : odd)}{await tx.CountAsync(KeyRange.Prefix(prefix)).ConfigureAwait(false)}", "")));
+        Assert.True(done.Min() >= 10 && 5 * done.Min() >= done.Sum());
+    });
+
+    [Theory]
     [InlineData(false)]
     [InlineData(true)]
     public void The_waiting_callers_of_a_killed_node_delay_the_others_briefly(bool isLeader) => Play(3, 2, 5, stage =>
@@ -134,7 +144,7 @@ public sealed class BusyKeyTests(ITestOutputHelper output)
     {
         public int Partitions => 2;
 
-        public KeyLayout? Layout => null;
+        public KeyLayout? Layout { get; } = new(0, [new(0, 0), new(0, 0)]);
 
         public ulong HashOf(ReadOnlySpan<byte> key) => key.StartsWith("2"u8) ? 1UL : 0;
 
