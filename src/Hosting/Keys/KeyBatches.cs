@@ -3,6 +3,7 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Keys;
