@@ -73,6 +73,7 @@ internal static class HttpApi
             var keys = app.MapGroup("").WithMetadata(new RouteRights(RouteAccess.WriteTenant));
             var (data, locks) = (OutcomeApi.WithReceipts(keys), OutcomeApi.WithReceipts(keys, shouldAwaitKey: false));
             KeyApi.Map(data, tenants);
+            RangeApi.Map(data, tenants);
             ElementApi.Map(keys, tenants);
             QueueApi.Map(data, tenants);
             LockApi.Map(locks, tenants);

@@ -25,11 +25,16 @@ internal static class KeyScans
         return client.Scan(KeyRange.Prefix(prefix).Intersect(KeyRange.Between(from, end)), options, cancellationToken);
     }
 
-    public static ScanEntries Scan(this TenantClient client, KeyRange range, ScanOptions options, CancellationToken cancellationToken)
+    public static ScanEntries Scan(this TenantClient client, KeyRange range, ScanOptions options, CancellationToken cancellationToken) =>
+        client.Scan(range, options, null, cancellationToken);
+
+    /// <summary>Scans for a caller that reserves memory: see <see cref="PartitionRequest{T}.ReservePage"/>.</summary>
+    public static ScanEntries Scan(
+        this TenantClient client, KeyRange range, ScanOptions options, Func<Func<int, bool>>? reservePage, CancellationToken cancellationToken)
     {
         TenantChecks.Bounds(range);
         range = range.After(options);
-        var scan = new MergedScan(client, options, (operation, page) => Encode(operation, range, options, page));
+        var scan = new MergedScan(client, options, (operation, page) => Encode(operation, range, options, page)) { ReservePage = reservePage };
         return scan.RunAsync(options.Reverse ? range.End : range.From, cancellationToken);
     }
 
@@ -39,14 +44,15 @@ internal static class KeyScans
         ReadPageAsync(client.Scan(range, options with { Limit = options.PageLimit + 1 }, cancellationToken), options.PageLimit);
 
     /// <summary>Returns the first entries of a scan, with a continuation if it has another one.</summary>
-    public static async ValueTask<RangePage<KeyEntry>> ReadPageAsync(IAsyncEnumerable<KeyEntry> entries, int limit)
+    public static async ValueTask<RangePage<KeyEntry>> ReadPageAsync(IAsyncEnumerable<KeyEntry> entries, int limit, long maxBytes = long.MaxValue)
     {
         var items = new List<KeyEntry>(Math.Min(limit, ScanOptions.DefaultPageSize));
         await foreach (var entry in entries.ConfigureAwait(false))
         {
-            if (items.Count == limit)
+            if (items.Count == limit || maxBytes < 0)
                 return new() { Items = items, Continuation = Continuations.Encode(items[^1].Key.Span) };
             items.Add(entry);
+            maxBytes -= entry.Key.Length + entry.Entry.Value.Length;
         }
 
         return new() { Items = items };

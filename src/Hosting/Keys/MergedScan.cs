@@ -33,6 +33,9 @@ internal sealed class MergedScan(TenantClient client, ScanOptions options, Actio
     /// <inheritdoc cref="PartitionRequest{T}.IsLaterPage"/>
     public bool IsLaterPage { get; init; }
 
+    /// <inheritdoc cref="PartitionRequest{T}.ReservePage"/>
+    public Func<Func<int, bool>>? ReservePage { get; init; }
+
     /// <summary>The library's own scans have no limiter. They need all keys, and read a small catalogue as of one moment.</summary>
     private int FirstSize => options.PageSize != 0 ? options.PageSize
         : options.Limit != 0 ? Math.Min(options.Limit, ScanOptions.DefaultPageSize)
@@ -100,6 +103,7 @@ internal sealed class MergedScan(TenantClient client, ScanOptions options, Actio
             Continues = continues,
             IsLaterPage = IsLaterPage || isExclusive || continues,
             HasLogTime = HasLogTime,
+            ReservePage = ReservePage,
         };
 
         void Encode(Operation operation)

@@ -31,6 +31,9 @@ internal sealed class PartitionRequest<T>(TenantClient client, OperationKind kin
     /// <summary>Returns the key behind which <see cref="AskAllAsync"/> asks the same partition again; null after its last answer.</summary>
     public Func<T, byte[]?>? FindCursor { get; init; }
 
+    /// <summary>Returns the <see cref="PendingOperation{T}.HasRoomFor"/> of the next operation. Without room, the request is unavailable.</summary>
+    public Func<Func<int, bool>>? ReservePage { get; init; }
+
     /// <summary>Asks all partitions, one after the other.</summary>
     /// <param name="select">Converts an answer while the walk stands at its partition.</param>
     /// <param name="cancellationToken">Ends the walk.</param>
@@ -86,6 +89,7 @@ internal sealed class PartitionRequest<T>(TenantClient client, OperationKind kin
         PendingOperation<(bool, T)> operation, KeyLayout layout, CancellationToken cancellationToken)
     {
         encode(operation);
+        operation.HasRoomFor = ReservePage?.Invoke();
         var group = operation.Group;
         var hasWrongTime = false;
         var (isSplit, answer) = await client.RunAtLevelAsync(operation, Read, cancellationToken).ConfigureAwait(false);

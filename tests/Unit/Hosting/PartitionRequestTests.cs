@@ -23,6 +23,46 @@ public sealed class PartitionRequestTests
         async tenant => Assert.Equal(Names, await tenant.ScanAsync("", new ScanOptions { PageSize = 4 }).Select(e => e.Name).ToListAsync()));
 
     [Fact]
+    public Task A_reverse_scan_lists_each_key_once_and_in_order() => SplitAtEachRequestAsync(
+        CommandKind.Scan,
+        (tenant, name) => tenant.PutAsync(name, "v").AsTask(),
+        async tenant => Assert.Equal(
+            Enumerable.Reverse(Names),
+            await tenant.ScanAsync(KeyRange.All, new() { PageSize = 4, Reverse = true }).Select(e => e.Name).ToListAsync()));
+
+    /// <summary>The first tag has more keys than one read counts.</summary>
+    [Fact]
+    public Task Each_key_counts_once() => SplitAtEachRequestAsync(
+        CommandKind.CountRange,
+        (tenant, name) => RangeTests.FillAsync(tenant, name, name == Names[0] ? 10_001 : 1),
+        async tenant => Assert.Equal(10_000 + Names.Length, await tenant.CountAsync(KeyRange.All)));
+
+    [Fact]
+    public Task Each_key_is_deleted_once() => SplitAtEachRequestAsync(
+        CommandKind.Scan,
+        (tenant, name) => RangeTests.FillAsync(tenant, name, 20),
+        async tenant => Assert.Equal((600L, 0L), (await tenant.DeleteRangeAsync(KeyRange.All), await tenant.CountAsync(KeyRange.All))));
+
+    [Fact]
+    public async Task A_deletion_spares_a_lock_that_has_replaced_a_listed_key()
+    {
+        using var groups = new SeparateGroups(2);
+        for (var group = 0u; group <= 2; group++)
+            groups[group].FeatureLevel = FeatureLevel.Current;
+        var tenant = await OnNode(groups).CreateAsync("orders", new TenantSettings { Partitions = 1 });
+        await RangeTests.FillAsync(tenant, "k", 2);
+        var heldUp = new HeldUpExecutor(groups) { Before = operation => operation.Kind == OperationKind.Write ? ReplaceAsync : null };
+        Assert.Equal(1, await OnNode(heldUp).Open("orders").DeleteRangeAsync(KeyRange.All));
+        Assert.Single(await tenant.ListLocksAsync().ToListAsync());
+
+        async Task ReplaceAsync()
+        {
+            await tenant.DeleteAsync("k000");
+            await tenant.AcquireLockAsync("k000", "me", new LockOptions { TimeToLive = TimeSpan.FromHours(1) });
+        }
+    }
+
+    [Fact]
     public Task Each_lock_is_listed_once() => SplitAtEachRequestAsync(
         CommandKind.Scan,
         (tenant, name) => tenant.AcquireLockAsync(name, "me", new LockOptions { TimeToLive = TimeSpan.FromHours(1) }),

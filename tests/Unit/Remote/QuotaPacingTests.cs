@@ -41,6 +41,7 @@ public sealed class QuotaPacingTests : IAsyncLifetime
         Func<Task<int>>[] scans =
         [
             await BeginAsync(tenant.ScanAsync("k")),
+            await BeginAsync(tenant.ScanAsync(KeyRange.Prefix("k"), new() { Reverse = true })),
             await BeginAsync(tenant.ScanPartitionAsync("k"u8.ToArray(), "k"u8.ToArray(), "l"u8.ToArray())),
             await BeginAsync(tenant.Hash("h").ScanAsync()),
             await BeginAsync(tenant.Set("s").ScanAsync()),
@@ -57,6 +58,16 @@ public sealed class QuotaPacingTests : IAsyncLifetime
         Assert.DoesNotContain(rests, rest => rest.IsCompleted);
         await LimitAsync(1_000);
         Assert.All(await Task.WhenAll(rests), count => Assert.Equal(Count, count));
+    }
+
+    [Theory]
+    [MemberData(nameof(Ways))]
+    public async Task A_deletion_slows_down_at_the_quota(string way)
+    {
+        var tenant = await CreateAsync(way);
+        await Hosting.RangeTests.FillAsync(tenant, "k", 800);
+        await LimitAsync(400);
+        Assert.Equal(800, await tenant.DeleteRangeAsync(KeyRange.All));
     }
 
     [Theory]

@@ -1,7 +1,6 @@
 using System.Buffers.Text;
 using System.Globalization;
 using System.Text.Json;
-using System.Text.Unicode;
 using Microsoft.Net.Http.Headers;
 using RaftKv.Engine.Budgets;
 using RaftKv.Hosting;
@@ -112,19 +111,19 @@ internal static class ElementApi
         if (element.Index is { } index)
             json.WriteNumber("index", index);
         if (element.Name is not null)
-            await WriteAsync(context, json, "name", "nameBase64", element.Name);
+            await JsonPieces.WriteBytesAsync(context, json, "name", "nameBase64", element.Name);
         if (element.Score is { } score)
             json.WriteString("score", score.ToString(CultureInfo.InvariantCulture));
         if (element.Value is not null)
-            await WriteAsync(context, json, "value", "valueBase64", element.Value);
+            await JsonPieces.WriteBytesAsync(context, json, "value", "valueBase64", element.Value);
         if (element.Fields is not null)
         {
             json.WriteStartArray("fields");
             foreach (var (name, value) in element.Fields)
             {
                 json.WriteStartObject();
-                await WriteAsync(context, json, "name", "nameBase64", name);
-                await WriteAsync(context, json, "value", "valueBase64", value);
+                await JsonPieces.WriteBytesAsync(context, json, "name", "nameBase64", name);
+                await JsonPieces.WriteBytesAsync(context, json, "value", "valueBase64", value);
                 json.WriteEndObject();
                 await JsonPieces.SendAsync(context, json);
             }
@@ -134,12 +133,5 @@ internal static class ElementApi
 
         json.WriteEndObject();
         await JsonPieces.SendAsync(context, json);
-    }
-
-    private static Task WriteAsync(HttpContext context, Utf8JsonWriter json, string asText, string asBase64, ReadOnlyMemory<byte> bytes)
-    {
-        var isText = Utf8.IsValid(bytes.Span);
-        json.WritePropertyName(isText ? asText : asBase64);
-        return JsonPieces.WriteValueAsync(context, json, bytes, isText);
     }
 }

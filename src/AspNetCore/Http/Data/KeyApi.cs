@@ -12,7 +12,7 @@ namespace RaftKv.AspNetCore.Http;
 
 /// <summary>
 /// Keys: GET, PUT and DELETE /v1/tenants/NAME/keys/KEY, with the bytes of the value as the body and the revision as the
-/// <c>ETag</c>; GET /v1/tenants/NAME/keys?prefix=P&amp;after=KEY&amp;limit=N lists keys without their values.
+/// <c>ETag</c>.
 /// Errors: 404 for a key that does not exist, 409 for the value of a collection, 412 if the condition in <c>If-Match</c> or
 /// <c>If-None-Match</c> does not hold, 413 for a long value, 429 for a quota, 503 if it had no effect, 504 if the outcome is unknown.
 /// </summary>
@@ -30,22 +30,8 @@ internal static class KeyApi
     public const int DefaultLimit = 100;
     public const int MaxLimit = 1_000;
 
-    /// <summary>Length of all keys at which a list ends before its limit.</summary>
-    private const int MaxKeyBytes = 1 << 20;
-
     public static void Map(IEndpointRouteBuilder routes, TenantDirectory tenants)
     {
-        routes.MapGet("/v1/tenants/{name}/keys", (HttpContext context, string name) =>
-            ApiResponse.WriteAsync(context, () => tenants.ReadPageAsync(context, name, tenant => ListAsync(context, tenant))))
-            .WithMetadata(new RouteDescription("listKeys", "Returns keys in byte order, with their kinds and without values.", typeof(KeyList))
-            {
-                Parameters =
-                [
-                    new("prefix", typeof(string), "First bytes of the keys."),
-                    new("after", typeof(string), "Key behind which the list begins."),
-                    new("limit", typeof(int), "Maximum number of keys, 1 to 1,000. Defaults to 100."),
-                ],
-            });
         routes.MapGet("/v1/tenants/{name}/keys/{**key}", (HttpContext context, string name) => ApiResponse.WriteAsync(context,
         async () =>
         {
@@ -95,40 +81,6 @@ internal static class KeyApi
             await DeleteAsync(context, tenants.Open(context, name));
             return ApiResponse.NoContent;
         })).WithMetadata(new RouteDescription("deleteKey", "Deletes a key.") { Parameters = [KeyCondition.Match, KeyCondition.NoneMatch] });
-    }
-
-    private static async Task<(int Status, byte[] Body)> ListAsync(HttpContext context, Tenant tenant)
-    {
-        var query = new ByteQuery(context);
-        var prefix = query.BytesOf("prefix") ?? [];
-        var limit = (int)(query.NumberOf("limit", MaxLimit) ?? DefaultLimit);
-        var after = query.BytesOf("after");
-        var from = after.AsSpan().SequenceCompareTo(prefix) >= 0 ? after : prefix;
-        // One key more shows whether there are more, and the first one can be the last of the previous list.
-        var options = new ScanOptions { KeysOnly = true, PageSize = limit + 2 };
-        var (keys, length, hasMore) = (new List<KeyDescription>(), 0, false);
-        await foreach (var entry in tenant.ScanRangeAsync(from, EndOf(prefix), options, context.RequestAborted))
-        {
-            if (after is not null && entry.Key.Span.SequenceEqual(after))
-                continue;
-            if (keys.Count == limit || length > MaxKeyBytes)
-            {
-                hasMore = true;
-                break;
-            }
-
-            keys.Add(KeyDescription.Of(entry));
-            length += entry.Key.Length;
-        }
-
-        return ApiResponse.Ok(new KeyList(keys, hasMore));
-    }
-
-    /// <summary>Returns the first key after all keys with a prefix; empty if there is none.</summary>
-    private static byte[] EndOf(byte[] prefix)
-    {
-        var last = prefix.AsSpan().LastIndexOfAnyExcept((byte)0xFF);
-        return last < 0 ? [] : [.. prefix[..last], (byte)(prefix[last] + 1)];
     }
 
     private static async Task ReadAsync(HttpContext context, Tenant tenant, MemoryLane.Reservation memory)

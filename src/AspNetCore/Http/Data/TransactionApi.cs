@@ -166,7 +166,7 @@ internal static class TransactionApi
         }
     }
 
-    private static ReadOnlyMemory<byte> Read(string text, string place, bool isBase64)
+    internal static ReadOnlyMemory<byte> Read(string text, string place, bool isBase64)
     {
         try
         {

@@ -51,6 +51,8 @@ namespace RaftKv.AspNetCore.Http;
 [JsonSerializable(typeof(EncryptionDescription))]
 [JsonSerializable(typeof(UpgradeResponse))]
 [JsonSerializable(typeof(KeyList))]
+[JsonSerializable(typeof(KeyCount))]
+[JsonSerializable(typeof(KeysRequest))]
 [JsonSerializable(typeof(ElementResponse))]
 [JsonSerializable(typeof(QueueList))]
 [JsonSerializable(typeof(MessageList))]

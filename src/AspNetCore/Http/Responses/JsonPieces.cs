@@ -1,4 +1,5 @@
 using System.Text.Json;
+using System.Text.Unicode;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
 
@@ -21,6 +22,14 @@ internal static class JsonPieces
             rate.MinDataRate = Slowest;
         context.Response.ContentType = HttpBody.Json;
         return new Utf8JsonWriter(context.Response.BodyWriter);
+    }
+
+    /// <summary>Writes bytes as a property, whose name tells whether they are text.</summary>
+    public static Task WriteBytesAsync(HttpContext context, Utf8JsonWriter json, string asText, string asBase64, ReadOnlyMemory<byte> bytes)
+    {
+        var isText = Utf8.IsValid(bytes.Span);
+        json.WritePropertyName(isText ? asText : asBase64);
+        return WriteValueAsync(context, json, bytes, isText);
     }
 
     /// <summary>Writes bytes as one string: as text, or in Base64.</summary>

@@ -58,6 +58,9 @@ internal sealed record Problem(ProblemCode Code, string Detail)
         ProblemException e => e.Problem,
         JsonException e => new(ProblemCode.InvalidRequest, $"the body is invalid: {e.Message}"),
         OutcomeUnknownException e => new(ProblemCode.OutcomeUnknown, e.Message) { Request = e.Request.ToString() },
+        // The codes of passing failures promise that nothing was changed, or name a single write.
+        PartialDeleteException e => Of(e.Failure) is { CanRetry: false, Outcome: ProblemOutcome.Refused } lasting
+            ? lasting with { Detail = e.Message, Outcome = ProblemOutcome.Unknown } : new(ProblemCode.NotFinished, e.Message),
         UnavailableException { MayLeaveClaim: true } => new(
             ProblemCode.OutcomeUnknown, "The cluster has not confirmed the lock or lease. A grant ends with its time to live at the latest."),
         BadHttpRequestException { StatusCode: StatusCodes.Status413PayloadTooLarge } => new(ProblemCode.TooLong, failure.Message),

@@ -20,11 +20,11 @@ internal static class RequestTenant
     public static Tenant Open(this TenantDirectory tenants, HttpContext context, string name) =>
         (Tenant)(context.Items[Key] ??= tenants.Open(name).Pin());
 
-    /// <summary>Reads a page of a tenant's listing. A request with <c>after</c> waits for the quota, at most for the node's timeout.</summary>
+    /// <summary>Reads a page of a tenant's listing. A later page waits for the quota, at most for the node's timeout.</summary>
     public static Task<T> ReadPageAsync<T>(this TenantDirectory tenants, HttpContext context, string name, Func<Tenant, Task<T>> read)
     {
         var tenant = tenants.Open(context, name);
-        var isLater = context.Request.Query.ContainsKey("after");
+        var isLater = context.Request.Query.ContainsKey("after") || context.Request.Query.ContainsKey("continuation");
         return tenant.Client.SendPageAsync(isLater, () => new ValueTask<T>(read(tenant)), tenant.Client.Timeout, context.RequestAborted).AsTask();
     }
 }

@@ -46,10 +46,12 @@ internal static class CollectionPrinter
         }
     }
 
-    /// <summary>A pipe or file gets UTF-8, because the encoding of the locale may lack some characters.</summary>
-    private static void Print(ElementResponse page)
+    private static void Print(ElementResponse page) => PrintRows(page.Elements.Select(PartsOf));
+
+    /// <summary>Prints the parts that are not null. A pipe or file gets UTF-8, because the encoding of the locale may lack some characters.</summary>
+    public static void PrintRows(IEnumerable<string?[]> rows)
     {
-        var lines = string.Concat(page.Elements.Select(e => string.Join('\t', PartsOf(e).OfType<string>()) + Environment.NewLine));
+        var lines = string.Concat(rows.Select(parts => string.Join('\t', parts.OfType<string>()) + Environment.NewLine));
         if (Console.IsOutputRedirected)
             Terminal.WriteValue(Encoding.UTF8.GetBytes(lines));
         else
@@ -65,7 +67,7 @@ internal static class CollectionPrinter
     ];
 
     /// <summary>Returns text without tabs and line ends. In a pipe or file nothing is lost: text with a control character is Base64, too.</summary>
-    private static string? TextOf(string? text, byte[]? bytes)
+    public static string? TextOf(string? text, byte[]? bytes)
     {
         if (text is null)
             return bytes is null ? null : Base64 + Convert.ToBase64String(bytes);

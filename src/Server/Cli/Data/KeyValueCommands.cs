@@ -3,16 +3,12 @@ using System.CommandLine;
 using System.Text;
 using System.Text.Json;
 using RaftKv.AspNetCore.Http;
-using RaftKv.Engine;
 
 namespace RaftKv.Server.Cli;
 
-/// <summary>Commands that read, write, delete and list keys.</summary>
+/// <summary>Commands that read, write and delete one key.</summary>
 internal static class KeyValueCommands
 {
-    /// <summary>Number of keys in one request of <c>scan</c>.</summary>
-    private const int PageSize = 1_000;
-
     public static Command CreateGet()
     {
         var (key, tenant, endpoint) = (Key(), LockCommand.Tenant(), NodeClient.EndpointOption());
@@ -76,44 +72,6 @@ internal static class KeyValueCommands
         {
             await NodeClient.SendBytesAsync(
                 parsed.GetValue(endpoint)!, HttpMethod.Delete, PathOf(parsed.GetValue(tenant)!, parsed.GetValue(key)!), null, cancellation);
-            return ExitCode.Ok;
-        });
-        return command;
-    }
-
-    public static Command CreateScan()
-    {
-        var prefix = new Argument<string>("PREFIX") { Description = "Prefix of the keys; all keys without it", Arity = ArgumentArity.ZeroOrOne };
-        var (tenant, endpoint) = (LockCommand.Tenant(), NodeClient.EndpointOption());
-        var json = new Option<bool>("--json") { Description = "Prints a line of JSON for each key, with its kind, revision and expiry" };
-        var command = new Command("scan", """
-            Prints keys in byte order, one a line. A key that is not text is printed as base64:...
-            A terminal also shows the kind of a key that is no string.
-            """)
-        {
-            prefix, tenant, json, endpoint,
-        };
-        command.SetAction(async (parsed, cancellation) =>
-        {
-            var (at, after) = (parsed.GetValue(endpoint)!, "");
-            var path = $"{LockCommand.PathOf(parsed.GetValue(tenant)!, "keys")}?limit={PageSize}&prefix="
-                + Uri.EscapeDataString(parsed.GetValue(prefix) ?? "");
-            KeyList list;
-            do
-            {
-                list = NodeClient.Read<KeyList>(at, await NodeClient.GetPageAsync(at, path + after, isLater: after.Length > 0, cancellation));
-                foreach (var entry in list.Keys)
-                {
-                    var key = entry.KeyBase64 ?? Encoding.UTF8.GetBytes(entry.Key ?? throw EndpointError.NotANode(at));
-                    after = NodeClient.After(key);
-                    Terminal.RequireReader();
-                    var shown = entry.Key is { } text ? PrintableText.Of(text) : $"base64:{Convert.ToBase64String(key)}";
-                    // Scripts take each line for a key.
-                    var kind = entry.Kind == KeyKinds.Value || Console.IsOutputRedirected ? "" : $" ({PrintableText.Of(entry.Kind)})";
-                    Console.Out.WriteLine(parsed.GetValue(json) ? ClusterJson.ToText(entry) : shown + kind);
-                }
-            }
-            while (list is { HasMore: true, Keys.Count: > 0 });
             return ExitCode.Ok;
         });
         return command;

@@ -28,10 +28,12 @@ internal static class KeysCommand
           raftkv kv put session:7 ada --ttl 20m
           raftkv kv get color
           raftkv kv scan session:
+          raftkv kv scan orders/ --reverse --limit 10 --values
           raftkv kv watch orders/
         """)
     {
-        KeyValueCommands.CreateGet(), KeyValueCommands.CreatePut(), KeyValueCommands.CreateDelete(), KeyValueCommands.CreateScan(), CreateWatch(),
+        KeyValueCommands.CreateGet(), KeyValueCommands.CreatePut(), KeyValueCommands.CreateDelete(), RangeCommands.CreateScan(),
+        RangeCommands.CreateGetMany(), RangeCommands.CreateCount(), RangeCommands.CreateDelete(), CreateWatch(),
     };
 
     private static Command CreateWatch()

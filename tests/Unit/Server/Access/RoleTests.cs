@@ -52,12 +52,12 @@ public sealed class RoleTests
         [RouteAccess.ReadTenant] =
         [
             "getKey", "getLock", "getMessageValue", "listElements", "listGuards", "listKeys", "listLocks", "listQueues", "peekMessages", "setCookie",
-            "watch", "getTenantOutcome",
+            "watch", "getTenantOutcome", "countKeys", "getKeys",
         ],
         [RouteAccess.WriteTenant] =
         [
             "acquireLock", "createLease", "deleteKey", "guardKeys", "keepLease", "putKey", "releaseLock", "renewLock", "revokeLease", "transact",
-            "unguardKeys", "discardDeadLetter", "retryDeadLetters",
+            "unguardKeys", "discardDeadLetter", "retryDeadLetters", "deleteRange",
         ],
         [RouteAccess.Administrator] =
         [

@@ -41,6 +41,20 @@ public class KeyValueCommandTests
     }
 
     [SkippableFact]
+    public async Task A_range_is_printed_without_control_characters_counted_and_deleted()
+    {
+        await using var node = await HttpNode.StartAsync(partitions: 2);
+        await node.PutHashAsync("k4", ("f", "v"));
+        foreach (var (key, value) in new[] { ("k1", "a"), ("k2", "\e[2J"), ("k3", "c"), ("z", "") })
+            await node.Tenants.Open("orders").PutAsync(key, value);
+        string[] commands = ["scan k --reverse --limit 3 --values", "get-many k3 none k1", "del-range k --from k2", "count"];
+        Assert.Equal((ExitCode.Ok, "k4\nk3\tc\nk2\tbase64:G1sySg==\nk3\tc\nk1\ta\ndeleted 3 keys\n2\n"),
+            await BuiltProgram.RunAsync(string.Join(" && ", commands.Select(c => $"$0 kv {c} --tenant orders --endpoint 127.0.0.1:{node.Port}"))));
+        Assert.Equal(ExitCode.Usage,
+            await CommandLineRoot.RunAsync(["kv", "del-range", "", "--endpoint", $"127.0.0.1:{node.Port}"], TextWriter.Null));
+    }
+
+    [SkippableFact]
     public async Task Get_fails_if_a_hash_is_deleted_between_its_pages()
     {
         await using var node = new FakeNode(request =>

@@ -318,6 +318,55 @@ public sealed class KeyApiTests : IAsyncLifetime
         Assert.Empty((await ListAsync("")).Keys);
     }
 
+    [Fact]
+    public async Task A_range_is_paged_in_reverse_with_its_values()
+    {
+        await _node.PutHashAsync("e", ("f", "v"));
+        foreach (var key in "abcdf")
+            await SendAsync("PUT", $"{Keys}/{key}", [key == 'c' ? (byte)0xFF : (byte)key]);
+        const string Query = "?from=b&end=f&reverse=true&limit=3&values=true";
+        var page = JsonSerializer.Deserialize((await SendAsync("GET", Keys + Query)).Body, ClusterJson.Default.KeyList)!;
+        Assert.Equal(["e hash  ", "d string d ", "c string  255"], page.Keys.Select(k => $"{k.Key} {k.Kind} {k.Value} {k.ValueBase64?[0]}"));
+        var (keys, hasMore) = await ListAsync($"{Query}&continuation={page.Continuation}");
+        Assert.Equal(("b", false), (Assert.Single(keys), hasMore));
+        Assert.Equal(["b", "a"], (await ListAsync("?reverse=true&after=c")).Keys);
+        Assert.Equal(HttpStatusCode.BadRequest, (await SendAsync("GET", $"{Keys}?continuation=!")).Status);
+    }
+
+    [Fact]
+    public async Task A_page_of_long_values_waits_for_memory_and_ends_early()
+    {
+        var tenant = _node.Tenants.Open("orders");
+        foreach (var key in "abc")
+            await tenant.PutAsync($"{key}", new string('v', 600_000));
+        var lane = _node.Tenants.Memory.Replies;
+        using var all = lane.Begin("other");
+        Assert.True(all.TryGrow(lane.Limit));
+        using var memory = lane.Begin("orders");
+        var page = await RangeApi.ReadAsync(tenant, KeyRange.All, new() { Limit = 9 }, memory, default);
+        Assert.Equal((2, true), (page.Items.Count, page.Continuation is not null));
+        Assert.InRange(memory.Bytes, 1_800_000, long.MaxValue);
+    }
+
+    [Theory]
+    [InlineData("DELETE", "range", null)]
+    [InlineData("DELETE", "range?prefix=&from=", null)]
+    [InlineData("DELETE", "range?prefx=a", null)]
+    [InlineData("POST", "get", "{}")]
+    [InlineData("POST", "get", """{"keys":[null]}""")]
+    [InlineData("POST", "get", """{"keys":["!"],"base64":true}""")]
+    public async Task A_deletion_without_bounds_and_a_wrong_list_of_keys_are_refused(string method, string path, string? body) => Assert.Equal(
+        HttpStatusCode.BadRequest,
+        (await SendAsync(method, $"/v1/tenants/orders/{path}", body is null ? null : Encoding.UTF8.GetBytes(body))).Status);
+
+    [Fact]
+    public void A_deletion_that_has_begun_is_never_reported_as_refused()
+    {
+        Assert.Equal(ProblemCode.NotFinished, Problem.Of(new PartialDeleteException(1, new UnavailableException("no leader"))).Code);
+        var lasting = Problem.Of(new PartialDeleteException(1, new LimitExceededException("too much")));
+        Assert.Equal((ProblemOutcome.Unknown, false), (lasting.Outcome, lasting.CanRetry));
+    }
+
     private static (HttpStatusCode, string) Outcome(Answer answer) => (answer.Status, answer.Text);
 
     private async Task<(List<string> Keys, bool HasMore)> ListAsync(string query)
