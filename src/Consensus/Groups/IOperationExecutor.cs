@@ -62,6 +62,9 @@ public interface IOperationExecutor
     /// <summary>Feature level of the cluster. Its groups accept commands of this level, at once or after a moment.</summary>
     int FeatureLevel => Engine.State.FeatureLevel.First;
 
+    /// <summary>True if a request of a level is worth sending. A client without data leaves the answer to a node if it cannot know it.</summary>
+    bool MayHaveLevel(int level) => FeatureLevel >= level;
+
     /// <summary>True if operations may be in an <see cref="OperationChain"/>.</summary>
     bool SupportsChains => false;
 

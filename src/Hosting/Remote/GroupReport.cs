@@ -15,6 +15,9 @@ internal enum GroupReach : byte
 /// <summary>A group as one node sees it: group (4), reach (1), term (8), log time (8), wall lead (8).</summary>
 internal readonly record struct GroupReport(uint Group, GroupReach Reach, ulong Term, GroupTime Time)
 {
+    /// <summary>No group has this number. Its report has no leader, so version 0.4 ignores it. Its term is the cluster's feature level.</summary>
+    public const uint LevelMark = uint.MaxValue;
+
     /// <exception cref="InvalidDataException">The bytes are not a report.</exception>
     public static GroupReport Read(ref ByteReader reader) =>
         reader.TryReadUInt32(out var group) && reader.TryReadByte(out var reach) && reader.TryReadUInt64(out var term)

@@ -177,7 +177,7 @@ internal sealed class TenantClient(
     {
         var level = CommandEnvelope.Level(operation.Command.Span);
         var isBehindOthers = !Volatile.Read(ref (_parent ?? this)._delayedWrites).IsCompleted && KeepsOrder(operation, level);
-        return (_executor.FeatureLevel >= level && !isBehindOthers) || cancellationToken.IsCancellationRequested
+        return (_executor.MayHaveLevel(level) && !isBehindOthers) || cancellationToken.IsCancellationRequested
             ? RunAsync(operation, read, cancellationToken)
             : RunWhenRaisedAsync(operation, level, read, cancellationToken);
     }
@@ -268,6 +268,8 @@ internal sealed class TenantClient(
             _ when CommandTable.HasCommand(operation.Command.Span, static (kind, _) => kind == CommandKind.RangeRequire) => "Ranges in transactions",
             CommandKind.TakePermits => "Rate limiters",
             >= CommandKind.QueueAdd and <= CommandKind.QueueClear => "Queues",
+            _ when CommandTable.HasCommand(operation.Command.Span, static (kind, _) => kind is CommandKind.QueuePost or CommandKind.QueueCancel) =>
+                "Due dates and cancellations of messages",
             _ => "Collections",
         };
         return $"{feature} need feature level {level}, which the cluster does not have: "

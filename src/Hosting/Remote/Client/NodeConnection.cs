@@ -2,6 +2,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Sessions;
 
 namespace RaftKv.Hosting.Remote;
 
@@ -24,6 +25,9 @@ internal sealed class NodeConnection(NodeConnections all, IFrameChannel channel,
 
     /// <summary>Lowest number of a data group in the last report; null before the first.</summary>
     public uint? FirstDataGroup { get; private set; }
+
+    /// <summary>The cluster's feature level in the last report.</summary>
+    public int Level { get; private set; } = OwnedSession.Level;
 
     /// <summary>True from the node's welcome until the end.</summary>
     public bool IsReady { get; private set; }
@@ -166,6 +170,7 @@ internal sealed class NodeConnection(NodeConnections all, IFrameChannel channel,
             _leaderReportedAt = _ticks;
         }
 
+        Level = _groups.Remove(GroupReport.LevelMark, out var mark) ? int.CreateSaturating(mark.Term) : OwnedSession.Level;
         FirstDataGroup = _groups.Keys.Min(static group => group == PartitionRoute.Catalogue.Group ? default(uint?) : group);
         IsLeaderless = _ticks - _leaderReportedAt >= LeaderlessTicks;
         all.OnStatus(this);

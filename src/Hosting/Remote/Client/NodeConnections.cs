@@ -42,6 +42,9 @@ internal sealed partial class NodeConnections(INodeDialler dialler, Func<ClientH
     /// <summary>The first data group, according to the node that knows of the most removals; null without a report.</summary>
     public uint? FirstDataGroup => _targets.Max(static t => t.Connection?.FirstDataGroup);
 
+    /// <summary>The feature levels that the connected nodes report.</summary>
+    public IEnumerable<int> Levels => _targets.Where(static t => t.Connection is { IsReady: true }).Select(static t => t.Connection!.Level);
+
     /// <summary>True if a connected node has lately reported a leader of any group.</summary>
     public bool HasLeader => _targets.Exists(static t => t.Connection is { IsReady: true, IsLeaderless: false });
 

@@ -37,6 +37,7 @@ internal sealed partial class RemoteExecutor : IOperationExecutor, IDisposable
     private readonly ConcurrentDictionary<string, byte[]> _names = new(StringComparer.Ordinal);
     private readonly ITimer _timer;
     private volatile bool _isDisposed;
+    private volatile int _lowestLevel = OwnedSession.Level, _highestLevel = int.MaxValue;
     private volatile uint _defaultGroup = PartitionRoute.Default.Group;
 
     public RemoteExecutor(INodeDialler dialler, Func<ClientHello> greet, IClock clock, ClientContext context)
@@ -54,14 +55,16 @@ internal sealed partial class RemoteExecutor : IOperationExecutor, IDisposable
 
     public TimeProvider? CallerClock { get; init; }
 
-    /// <summary>Nodes accept no client below this level.</summary>
-    public int FeatureLevel => OwnedSession.Level;
+    /// <summary>The level that all connected nodes know of. Nodes accept no client below <see cref="OwnedSession.Level"/>.</summary>
+    public int FeatureLevel => _lowestLevel;
 
     public GroupTimes Times => _nodes.Times;
 
     public PartitionRoute DefaultRoute => new(_defaultGroup, 0);
 
     public bool IsDisposed => _isDisposed;
+
+    public bool MayHaveLevel(int level) => _highestLevel >= level;
 
     /// <summary>Returns whether a node is connected, whether the cluster is replaced, and the state of each address.</summary>
     public (bool IsConnected, bool IsReplaced, string Description) Describe()
@@ -172,6 +175,8 @@ internal sealed partial class RemoteExecutor : IOperationExecutor, IDisposable
     private void OnNodesChanged()
     {
         _defaultGroup = _nodes.FirstDataGroup ?? _defaultGroup;
+        _lowestLevel = _nodes.Levels.DefaultIfEmpty(OwnedSession.Level).Min();
+        _highestLevel = _nodes.Levels.DefaultIfEmpty(int.MaxValue).Max();
         foreach (var group in _groups.Values)
             group.OnNodesChanged();
     }

@@ -124,7 +124,8 @@ internal sealed class ClientPort : IDisposable
     public byte[] EncodeStatus()
     {
         using var payload = new PooledBuffer();
-        ListGroups().ForEach(report => (report with { Time = Runtime.TimeOf(report.Group) }).WriteTo(payload));
+        foreach (var report in ListGroups())
+            (report.Group == GroupReport.LevelMark ? report : report with { Time = Runtime.TimeOf(report.Group) }).WriteTo(payload);
         return payload.Span.ToArray();
     }
 
@@ -142,7 +143,11 @@ internal sealed class ClientPort : IDisposable
     private List<GroupReport> ListGroups()
     {
         var own = Identity().Number;
-        return [.. Runtime.Views.Select(view => new GroupReport(view.Group, ReachOf(view), view.Term, default))];
+        List<GroupReport> groups = [.. Runtime.Views.Select(view => new GroupReport(view.Group, ReachOf(view), view.Term, default))];
+        // Version 0.4 would take the mark for the first data group if there were no other.
+        if (QueryLevel > OwnedSession.Level && groups.Count > 1)
+            groups.Add(new GroupReport(GroupReport.LevelMark, GroupReach.NoLeader, (ulong)QueryLevel, default));
+        return groups;
 
         GroupReach ReachOf(GroupView view) =>
             !view.IsHealthy ? GroupReach.NoLeader : view.Leader == own ? GroupReach.Leads : GroupReach.ReachesLeader;

@@ -73,13 +73,19 @@ internal sealed class PortRequests(PortConnection connection, TokenGrant grant) 
         var tenant = hasTenant ? Open(name) : isQuestion && !grant.IsAdministrator ? Open(grant.Tenant) : null;
         // A tenure shows no keys, and a client reads it before its first request to a partition.
         var needsConfirmation = request.Type == RequestType.StaleRead && kind != CommandKind.ReadTenure && (hasTenant || grant.IsAdministrator);
+        // A client expects the review's refusal for a withdrawal, and sends a release then.
+        var level = kind == CommandKind.WithdrawClaim ? OwnedSession.Level
+            : Math.Clamp((int)CommandEnvelope.Level(request.Command), OwnedSession.Level, FeatureLevel.Current);
         if (request.Type != RequestType.Write && !Owner.HasRoomForRead)
             Answer(request.Id, OperationStatus.Deferred, PortOwner.TooFast);
         else if (needsConfirmation && !connection.IsTokenConfirmed)
             Answer(request.Id, OperationStatus.Deferred, new(RefusalKind.NoLeader, "group 0 has not confirmed the access token lately"));
-        else if (request.Type is RequestType.Write or RequestType.Transaction && Port.Runtime.FeatureLevel < OwnedSession.Level)
+        else if (level > OwnedSession.Level && Port.QueryLevel < level)
+            Answer(request.Id, OperationStatus.Unavailable,
+                new(RefusalKind.Maintenance, $"the request needs feature level {level}, which the cluster does not have: upgrade all nodes"));
+        else if (request.Type is RequestType.Write or RequestType.Transaction && Port.Runtime.FeatureLevel < level)
             Answer(request.Id, OperationStatus.Deferred,
-                new(RefusalKind.Maintenance, $"the node does not know yet that all members have feature level {OwnedSession.Level}"));
+                new(RefusalKind.Maintenance, $"the node does not know yet that all members have feature level {level}"));
         else if (PortOperation.TryRent(this, request, tenant?.Limiter.Name ?? grant.Tenant ?? "") is not { } operation)
             Answer(request.Id, OperationStatus.Unavailable, Operation.NoMemory);
         else if (operation.Type == RequestType.Write && grant.Role == TokenRole.ReadOnly)
@@ -147,7 +153,8 @@ internal sealed class PortRequests(PortConnection connection, TokenGrant grant) 
             return true;
         }
 
-        command[1] = (byte)Math.Max(OwnedSession.Level, FeatureLevel.Of(operation.CommandKind));
+        var least = Math.Max(OwnedSession.Level, FeatureLevel.Of(operation.CommandKind));
+        command[1] = (byte)Math.Max(least, Math.Min(command[1], Port.Runtime.FeatureLevel));
         var session = CommandEnvelope.Session(command);
         var sequence = CommandEnvelope.Sequence(command);
         return OwnedSession.IsOfClient(session) && OwnedSession.OwnerOf(session) == Owner.Id && sequence is > 0 and < MaxSequence
