@@ -1,3 +1,4 @@
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 
@@ -12,7 +13,7 @@ internal sealed class QueueItem(StoredQueue queue) : TaskCompletionSource<bool>(
 
     public StoredQueue Queue => queue;
 
-    /// <summary>An encoded <see cref="QueueAddCommand"/>; null for a completion.</summary>
+    /// <summary>An encoded <see cref="QueueAddCommand"/> or <see cref="QueuePostCommand"/>; null for a completion.</summary>
     public byte[]? Addition { get; init; }
 
     /// <summary>Null for a new message.</summary>
@@ -22,7 +23,8 @@ internal sealed class QueueItem(StoredQueue queue) : TaskCompletionSource<bool>(
 
     /// <summary>A shared command has the whole timeout, so an item that has waited long goes alone with the rest of its own.</summary>
     public bool CanShare => Waited < queue.Client.Timeout / 16
-        && (Addition is null || (Addition.Length <= QueueExchangeCommand.MaxSharedValue && !queue.IsLimited));
+        && (Addition is null || (Addition.Length <= QueueExchangeCommand.MaxSharedValue && !queue.IsLimited
+            && CommandEnvelope.Kind(Addition) == CommandKind.QueueAdd));
 
     public bool HasTime => Waited < queue.Client.Timeout;
 

@@ -10,6 +10,9 @@ namespace RaftKv.Hosting.Collections;
 [SuppressMessage("Design", "CA1001", Justification = "RunAsync disposes the signal.")]
 internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel)
 {
+    /// <summary>Longest time between two reads. No watch reports that the wall clocks were set, which can make a date due.</summary>
+    private const long MaxWaitMilliseconds = 60_000;
+
     private readonly LinkedList<TaskCompletionSource<QueueDelivery>> _waiters = [];
     private readonly KeySignal _signal = new(queue.Client, queue.DueKey, queue.Node.Stopping);
 
@@ -179,7 +182,7 @@ internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel)
     {
         if (_known?.Revision > revision)
             return;
-        (_known, IsDue) = ((wait, revision, queue.Node.Time.GetTimestamp()), wait == 0);
+        (_known, IsDue) = ((Math.Min(wait, MaxWaitMilliseconds), revision, queue.Node.Time.GetTimestamp()), wait == 0);
     }
 
     private void Fail(Exception error)

@@ -95,8 +95,25 @@ internal sealed class StoredQueue
             ? transaction : throw new ArgumentException("The transaction belongs to another tenant than the queue.", nameof(transaction));
     }
 
-    public byte[] EncodeAdd(ReadOnlyMemory<byte> value, TimeSpan delay, byte[] id) =>
-        CollectionCommands.Encode(into => QueueAddCommand.Encode(into, _keys, value.Span, Milliseconds(delay), id));
+    /// <summary>True if a transaction can add a message of this length without holding the queue.</summary>
+    public bool CanShare(int length) =>
+        Client.Executor.FeatureLevel >= FeatureLevel.Of(CommandKind.QueuePost) && QueuePostCommand.CanShare(_keys, length);
+
+    public byte[] EncodeAdd(ReadOnlyMemory<byte> value, EnqueueOptions options, byte[] id, PostMode mode = PostMode.Plain) =>
+        CollectionCommands.Encode(into =>
+        {
+            var delay = options.DueAt is { } date ? QueuePostCommand.DelayUntil(date.ToUnixTimeMilliseconds()) : Milliseconds(options.Delay);
+            if (options.DueAt is null && mode == PostMode.Plain)
+                QueueAddCommand.Encode(into, _keys, value.Span, delay, id);
+            else
+                QueuePostCommand.Encode(into, mode, _keys, value.Span, delay, id);
+        });
+
+    public byte[] EncodeCancel(byte[] id) => CollectionCommands.Encode(into => QueueCancelCommand.Encode(into, _keys, id));
+
+    /// <summary>Removes the message that waits under the caller's id, and returns whether there was one.</summary>
+    public async ValueTask<bool> CancelAsync(byte[] id, CancellationToken cancellationToken) =>
+        new CommandResult(await SendAsync(EncodeCancel(id), null, cancellationToken).ConfigureAwait(false)).Number != 0;
 
     public byte[] EncodeSettle(Settlement settlement, TimeSpan time, string? error, params QueueDelivery[] deliveries) =>
         CollectionCommands.Encode(into =>
@@ -133,7 +150,7 @@ internal sealed class StoredQueue
         return await SendAsync(command, null, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>True if a message has its time and its value.</summary>
+    /// <summary>True if a message has its time and its value. Waits for the transactions that are adding or completing messages.</summary>
     public async ValueTask<bool> ContainsAsync(byte[] number, CancellationToken cancellationToken) =>
         (await BrowseAsync(number, 0, 0, cancellationToken).ConfigureAwait(false)).Messages.Count > 0;
 
@@ -144,7 +161,16 @@ internal sealed class StoredQueue
     {
         var query = CollectionCommands.Encode(into => QueuePeekCommand.Encode(into, DueKey));
         var result = await SendAsync(Client, query, null, cancellationToken, isOfWorker).ConfigureAwait(false);
-        return (QueuePeekCommand.ReadWait(new CommandResult(result), Client.LogTimeOf(DueKey)), new CommandResult(result).Revision);
+        // A call must see the messages of transactions that have committed. A worker hears of them through its watch.
+        if (!isOfWorker && Wait() > 0 && QueuePeekCommand.HasReservations(new CommandResult(result)))
+        {
+            await ContainsAsync([], cancellationToken).ConfigureAwait(false);
+            result = await SendAsync(Client, query, null, cancellationToken, isFollowUp: true).ConfigureAwait(false);
+        }
+
+        return (Wait(), new CommandResult(result).Revision);
+
+        long Wait() => QueuePeekCommand.ReadWait(new CommandResult(result), Client.LogTimeOf(DueKey));
     }
 
     /// <summary>Takes messages, and has the node renew them. It cannot be cancelled, because taken messages would wait for their leases.</summary>

@@ -44,24 +44,29 @@ public sealed class TenantQueue<T>
     /// <remarks>In a transaction, only a message with an id needs a request, and only a change of this id repeats the transaction.</remarks>
     public ValueTask<bool> EnqueueAsync(T value, EnqueueOptions options = default, CancellationToken cancellationToken = default)
     {
-        var id = options.Id is null ? [] : StrictText.Encode(options.Id, nameof(options));
         if (options.Id is "")
             throw new ArgumentException("Id is empty. Use null for a message without an id.", nameof(options));
-        if (_stored.Client.Limits.CheckName(id.Length, "id", MessageState.IdCeiling) is { } sentence)
-            throw new TooLongException(sentence);
+        if (options.DueAt is not null && options.Delay != TimeSpan.Zero)
+            throw new ArgumentException("DueAt and Delay are both set. A message can have only one of them.", nameof(options));
+        var id = options.Id is null ? [] : EncodeId(options.Id, nameof(options));
         var bytes = ValueBytes.Serialize(value, _serializer);
         TenantChecks.Value(_stored.Client.Limits, bytes.Length);
-        var command = _stored.EncodeAdd(bytes, options.Delay, id);
         return _transaction is null
-            ? _stored.Node.SendAsync(new QueueItem(_stored) { Addition = command }, cancellationToken)
-            : AddAsync(_transaction, command, options.Id, cancellationToken);
+            ? _stored.Node.SendAsync(new QueueItem(_stored) { Addition = _stored.EncodeAdd(bytes, options, id) }, cancellationToken)
+            : new TransactedQueue(_stored, _transaction).AddAsync(bytes, options, id, cancellationToken);
     }
 
     /// <summary>Removes the message with this id that waits for its first attempt. Returns false if there is none.</summary>
     /// <remarks>In a transaction, only a change of this id repeats the transaction. Needs feature level 5.</remarks>
     /// <param name="id">The <see cref="EnqueueOptions.Id"/> of the message.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
-    public ValueTask<bool> CancelAsync(string id, CancellationToken cancellationToken = default) => throw new NotSupportedException(Name);
+    public ValueTask<bool> CancelAsync(string id, CancellationToken cancellationToken = default)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(id);
+        var bytes = EncodeId(id, nameof(id));
+        return _transaction is null
+            ? _stored.CancelAsync(bytes, cancellationToken) : new TransactedQueue(_stored, _transaction).CancelAsync(id, bytes, cancellationToken);
+    }
 
     /// <summary>Handles messages until the token fires: completes them if the handler returns, repeats them if it throws.</summary>
     /// <remarks>
@@ -142,7 +147,7 @@ public sealed class TenantQueue<T>
     }
 
     /// <summary>Removes one message. Returns false if none has this id. For a dead letter, call it on <see cref="DeadLetters"/>.</summary>
-    /// <remarks>A worker that has taken the message loses it.</remarks>
+    /// <remarks>A worker that has taken the message loses it. For an id of your own, use <see cref="CancelAsync"/>.</remarks>
     /// <param name="id">The <see cref="PeekedMessage{T}.Id"/> of the message.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     public Task<bool> RemoveAsync(string id, CancellationToken cancellationToken = default)
@@ -174,16 +179,16 @@ public sealed class TenantQueue<T>
         await DiscardAsync("all", () => _stored.Pin().ClearAsync(cancellationToken)).ConfigureAwait(false);
     }
 
-    /// <summary>Returns the same queue as part of a transaction, to add messages. Its other methods throw.</summary>
+    /// <summary>Returns the same queue as part of a transaction, to add or cancel messages. Its other methods throw.</summary>
     /// <exception cref="ArgumentException">The transaction belongs to another tenant.</exception>
     public TenantQueue<T> In(TenantTransaction transaction) => new(Name, _serializer, _stored, _stored.Check(transaction));
 
     /// <summary>Adds the run of a schedule in a transaction, also in a full tenant.</summary>
     internal ValueTask<bool> EnqueueBeyondQuotaAsync(TenantTransaction transaction, T value, string id)
     {
-        var command = _stored.EncodeAdd(ValueBytes.Serialize(value, _serializer), TimeSpan.Zero, Encoding.UTF8.GetBytes(id));
+        var command = _stored.EncodeAdd(ValueBytes.Serialize(value, _serializer), default, Encoding.UTF8.GetBytes(id));
         _stored.Client.WaiveQuota(command, CommandKind.QueueAddBeyondQuota);
-        return AddAsync(transaction, command, id, CancellationToken.None);
+        return new TransactedQueue(_stored, transaction).AddUnlessWaitingAsync(command, id, CancellationToken.None);
     }
 
     /// <summary>Calls <paramref name="progress"/> with the number of moved messages after each step.</summary>
@@ -244,14 +249,10 @@ public sealed class TenantQueue<T>
         while (next is not null);
     }
 
-    private async ValueTask<bool> AddAsync(TenantTransaction transaction, byte[] command, string? id, CancellationToken cancellationToken)
+    private byte[] EncodeId(string id, string parameter)
     {
-        cancellationToken.ThrowIfCancellationRequested();
-        // A Redis client may have removed the message of an id. The transaction need not depend on that read: a take changes the id too.
-        var isWaiting = id is not null
-            && await _stored.Ids.In(transaction).GetAsync(id, default, cancellationToken).ConfigureAwait(false) is { } number
-            && await _stored.ContainsAsync(Encoding.UTF8.GetBytes(number.Value), cancellationToken).ConfigureAwait(false);
-        return !isWaiting && transaction.AddQueueCommand(_stored.DueKey, command, id is null ? null : (_stored.Prefix, id));
+        var bytes = StrictText.Encode(id, parameter);
+        return _stored.Client.Limits.CheckName(bytes.Length, "id", MessageState.IdCeiling) is { } error ? throw new TooLongException(error) : bytes;
     }
 
     /// <summary>Returns null if the value cannot be read. A later attempt may reach a newer version of the application.</summary>
@@ -275,6 +276,6 @@ public sealed class TenantQueue<T>
     private void ThrowInTransaction()
     {
         if (_transaction is not null)
-            throw new InvalidOperationException("A queue in a transaction only adds messages. Call this method on the handle without In.");
+            throw new InvalidOperationException("A queue in a transaction only adds and cancels messages. Use the handle without In.");
     }
 }

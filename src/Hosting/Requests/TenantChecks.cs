@@ -218,7 +218,8 @@ internal static class TenantChecks
     {
         var keys = CommandTable.ReadKeys(kind, body).GetEnumerator();
         var first = keys.MoveNext() ? keys.Current.ToArray() : null;
-        return keys.MoveNext() ? null : first;
+        // A transaction names the queue whose id has made it repeat.
+        return keys.MoveNext() && kind != CommandKind.QueuePost ? null : first;
     }
 
     private static ArgumentException KeysApart() =>

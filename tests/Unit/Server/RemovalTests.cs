@@ -137,6 +137,8 @@ public sealed class RemovalTests
         var (revision, lease) = await CreateDataAsync(tenant);
         var dead = tenant.Queue("queue").DeadLetters;
         await dead.EnqueueAsync("dead");
+        await tenant.Queue("queue").EnqueueAsync("reminder", new() { Id = "own" });
+        Add("POST", "/queues/queue/cancel?id=own");
         Add("DELETE", "/keys/a");
         Add("DELETE", "/keys/b", ("If-Match", $"\"{revision}\""));
         Add("DELETE", "/keys/c", ("If-Match", "*"));

@@ -11,7 +11,7 @@ namespace RaftKv.AspNetCore.Http;
 
 /// <summary>
 /// Work queues for operators: GET /v1/tenants/NAME/queues (list), and below /v1/tenants/NAME/queues/QUEUE: GET (peek), GET /value,
-/// POST /retry and POST /discard.
+/// POST /retry, POST /discard and POST /cancel.
 /// Errors: 404 for a message that is not there, 409 if a key of the queue has another kind, 503 below feature level 3.
 /// </summary>
 internal static class QueueApi
@@ -79,6 +79,16 @@ internal static class QueueApi
             return await Open(context, tenants.Open(context, name), query).DeadLetters.RemoveAsync(IdOf(query), context.RequestAborted)
                 ? ApiResponse.NoContent : throw IsMissing(isDead: true);
         })).WithMetadata(new RouteDescription(AuditTrail.DiscardDeadLetter, "Deletes a dead letter.") { Parameters = [Id] });
+        routes.MapPost("/v1/tenants/{name}/queues/{queue}/cancel", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
+        {
+            var query = new ByteQuery(context);
+            RequestNotes.SetWriteRole(context, WriteRole.Attempt);
+            return await Open(context, tenants.Open(context, name), query).CancelAsync(IdOf(query), context.RequestAborted) ? ApiResponse.NoContent
+                : throw new ProblemException(ProblemCode.UnknownMessage, "No message with this enqueueId waits for its first attempt.");
+        })).WithMetadata(new RouteDescription("cancelMessage", "Deletes a message that waits for its first attempt.")
+        {
+            Parameters = [new(Id.Name, typeof(string), "The 'enqueueId' of the message, which the application has chosen.") { IsRequired = true }],
+        });
     }
 
     private static TenantQueue<string> Open(HttpContext context, Tenant tenant, ByteQuery query)

@@ -5,7 +5,7 @@ using RaftKv.Server.Cli.Tables;
 
 namespace RaftKv.Server.Cli;
 
-/// <summary>Commands that show work queues, and retry or delete their dead letters.</summary>
+/// <summary>Commands that show work queues, cancel messages, and retry or delete dead letters.</summary>
 internal static class QueueCommand
 {
     private const int DefaultLimit = 20;
@@ -22,9 +22,12 @@ internal static class QueueCommand
           raftkv queue peek orders --id ID --dead
           raftkv queue retry orders
           raftkv queue discard orders --id ID
+          raftkv queue cancel reminders --id booking-17
         """)
     {
-        CreateList(), CreatePeek(), CreateRetry(), CreateDiscard(),
+        CreateList(), CreatePeek(), CreateRetry(),
+        CreateRemoval("discard", "a dead letter", "Id of the dead letter"),
+        CreateRemoval("cancel", "a message that waits for its first attempt", "Id under which the application has enqueued the message"),
     };
 
     private static Command CreateList()
@@ -126,14 +129,14 @@ internal static class QueueCommand
         return command;
     }
 
-    private static Command CreateDiscard()
+    private static Command CreateRemoval(string name, string removed, string idDescription)
     {
-        var (queue, id, tenant, endpoint) = (Queue(), Id("Id of the dead letter"), LockCommand.Tenant(), NodeClient.EndpointOption());
+        var (queue, id, tenant, endpoint) = (Queue(), Id(idDescription), LockCommand.Tenant(), NodeClient.EndpointOption());
         id.Required = true;
-        var command = new Command("discard", "Deletes a dead letter. The exit code is 1 if it does not exist.") { queue, id, tenant, endpoint };
+        var command = new Command(name, $"Deletes {removed}. The exit code is 1 if it does not exist.") { queue, id, tenant, endpoint };
         command.SetAction(async (parsed, cancellation) =>
         {
-            var path = $"{PathOf(parsed, tenant, queue)}/discard{QueryOf(parsed, id)}";
+            var path = $"{PathOf(parsed, tenant, queue)}/{name}{QueryOf(parsed, id)}";
             await NodeClient.SendAsync(parsed.GetValue(endpoint)!, HttpMethod.Post, path, null, cancellation);
             return ExitCode.Ok;
         });

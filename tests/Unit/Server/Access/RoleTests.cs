@@ -57,7 +57,7 @@ public sealed class RoleTests
         [RouteAccess.WriteTenant] =
         [
             "acquireLock", "createLease", "deleteKey", "guardKeys", "keepLease", "putKey", "releaseLock", "renewLock", "revokeLease", "transact",
-            "unguardKeys", "discardDeadLetter", "retryDeadLetters", "deleteRange",
+            "unguardKeys", "discardDeadLetter", "cancelMessage", "retryDeadLetters", "deleteRange",
         ],
         [RouteAccess.Administrator] =
         [

@@ -101,6 +101,18 @@ public sealed class QueueApiTests : IAsyncLifetime
     }
 
     [SkippableFact]
+    public async Task A_reminder_shows_its_date_and_is_cancelled_by_the_id_of_the_application()
+    {
+        var date = new DateTimeOffset(2100, 1, 7, 7, 9, 0, TimeSpan.Zero);
+        await Orders.Queue("q").EnqueueAsync("r", new() { Id = "a/b", DueAt = date });
+        var listed = Assert.Single((await ReadAsync<MessageList>("GET", "/q")).Messages);
+        Assert.Equal(("delayed", date), (listed.State, listed.DueAt));
+        Assert.Equal(HttpStatusCode.BadRequest, (await SendAsync("POST", "/q/cancel")).Status);
+        Assert.Equal(HttpStatusCode.NoContent, (await SendAsync("POST", "/q/cancel?id=a%2Fb")).Status);
+        Assert.Equal(HttpStatusCode.NotFound, (await SendAsync("POST", "/q/cancel?id=a%2Fb")).Status);
+    }
+
+    [SkippableFact]
     public async Task Wrong_requests_change_nothing()
     {
         await Orders.Queue("q").DeadLetters.EnqueueAsync("d");
