@@ -48,7 +48,8 @@ public class CommandDefinitionTests
         scope.Read(sample.Encoded());
         foreach (var (partition, key, _) in accesses)
         {
-            var isDeclared = scope.Partitions.Contains(partition) || (key is not null && scope.Keys.Contains(HeldKey.HashOf(partition, key)));
+            var isDeclared = scope.Partitions.Contains(partition)
+                || (key is null ? scope.HasRanges : scope.Keys.Contains(HeldKey.HashOf(partition, key)));
             var name = key is null ? "all keys" : Encoding.UTF8.GetString(key);
             Assert.True(isDeclared, $"{kind} reads or changes {name}, which its definition does not declare");
         }

@@ -149,6 +149,7 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.Count] = new(CountCommand.Encode),
         [CommandKind.KeyAt] = new(into => KeyAtCommand.Encode(into, 1)),
         [CommandKind.SampleKeys] = new(into => SampleKeysCommand.Encode(into, 1, 3, [([], [0xFF])])),
+        [CommandKind.RangeRequire] = new(RangeDriver.Require("t", "u", "text")),
         [CommandKind.Usage] = new(UsageCommand.Encode),
         [CommandKind.ExpireDue] = new(into => ExpireDueCommand.Encode(into, 10)) { Address = 0, Time = 100_000 },
         [CommandKind.WatchGroup] = new(into => WatchGroupCommand.Encode(into, 0, "key"u8)) { Address = 0 },

@@ -94,6 +94,7 @@ internal static class LargestCommands
         CommandKind.PutAny => new(into => PutAnyCommand.Encode(into, Key, ValueKind.Hash,
             Bytes(With(Most, whole => whole.WriteByte(CollectionHead.SmallForm), (whole, name) => ElementList.Write(whole, name, "v"u8))))),
         CommandKind.CountRange => On(Keys(Many), into => CountRangeCommand.Encode(into, [], exclusive: false, [], valuesOnly: false)),
+        CommandKind.RangeRequire => On(Keys(Many), RangeDriver.ListChanges("a", "b")),
         CommandKind.Scan => On(Keys(Many), into => ScanCommand.Encode(into, [], [], exclusive: false, [], uint.MaxValue, uint.MaxValue)),
         CommandKind.KeyAt => Usual(kind, Keys(1_000, Expiry.At(2_000)) + PassTime),
         CommandKind.ExpireDue =>

@@ -1,0 +1,108 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Locks;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Transactions;
+using Xunit;
+using static RaftKv.Tests.Unit.State.RangeDriver;
+
+namespace RaftKv.Tests.Unit.Groups;
+
+/// <summary>Requests behind a vote that holds a range or writes into one. The vote is applied, or only proposed.</summary>
+public sealed class RangeGateTests : IDisposable
+{
+    private readonly ShardFixture _node = new() { FeatureLevel = FeatureLevel.Current };
+    private readonly ulong _session;
+    private ulong _sequence;
+
+    public RangeGateTests()
+    {
+        _node.Run(1_000);
+        _node.Answer(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        _session = new CommandResult(_node.Answer(OpenSessionCommand.Encode)).Revision;
+        _node.Answer(Put("first"));
+    }
+
+    public void Dispose() => _node.Dispose();
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_held_range_delays_only_the_writes_into_it(bool isApplied)
+    {
+        Propose(Require("b", "c"), isApplied);
+        var (inside, outside) = (_node.Ask(Put("b1")), _node.Ask(Put("c")));
+        var locking = _node.Ask(into => AcquireLockCommand.Encode(into, "b2"u8, "owner"u8, 60_000, wait: false));
+        var clear = _node.Ask(ClearCommand.Encode);
+        ApplyProposed();
+        Assert.Equal((true, true, false, false), (inside.CompletedAt < 0, clear.CompletedAt < 0, outside.CompletedAt < 0, locking.CompletedAt < 0));
+        End(1);
+        Assert.True(inside.CompletedAt >= 0 && clear.CompletedAt >= 0);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_commit_waits_for_a_staged_key_in_its_range(bool isApplied)
+    {
+        Propose(Put("b1"), isApplied);
+        var (around, beside) = (_node.Ask(Batch(Require("b", "c"), Put("x"))), _node.Ask(Batch(Require("b2", "c"), Put("y"))));
+        ApplyProposed();
+        Assert.True(around.CompletedAt < 0 && beside.CompletedAt >= 0);
+        End(1);
+        Assert.Equal(ResultStatus.ConditionFailed, new CommandResult(around.Result.Span).Status);
+    }
+
+    [Fact]
+    public void Later_readers_of_a_range_do_not_starve_a_write()
+    {
+        Propose(Require("b", "c"), isApplied: true);
+        _node.Ask(Put("b1"));
+        _node.Run(5);
+        Assert.Equal((ResultStatus.Conflict, ResultStatus.Ok), (Prepare(Require("a", "c")), Prepare(Require("b2", "c"))));
+    }
+
+    [Fact]
+    public void A_read_waits_for_a_staged_key_in_its_range_and_later_writers_do_not_starve_it()
+    {
+        Propose(Put("b1"), isApplied: true);
+        var read = _node.Query(Batch(Require("b", "c", "b1")));
+        var other = _node.Query(Batch(Require("b", "c")));
+        _node.Run(5);
+        Assert.Equal((ResultStatus.Conflict, ResultStatus.Ok), (Prepare(Put("b2")), Prepare(Put("c"))));
+        End(1);
+        Assert.Equal(ResultStatus.Ok, new CommandResult(read.Result.Span).Status);
+        Assert.Equal(ResultStatus.ConditionFailed, new CommandResult(other.Result.Span).Status);
+    }
+
+    private void Propose(Action<PooledBuffer> command, bool isApplied)
+    {
+        _node.DiskHangs = !isApplied;
+        _node.Ask(NextVote(command));
+        _node.Run(5);
+        Assert.Equal(isApplied ? 1 : 0, _node.Replica.Machine.PreparedCount);
+    }
+
+    private void ApplyProposed()
+    {
+        _node.Run(5);
+        _node.DiskAnswers();
+        _node.Run(20);
+    }
+
+    private void End(ulong sequence)
+    {
+        _node.Ask(Commit(new VoteId(1, _session, sequence)));
+        _node.Run(20);
+    }
+
+    private ResultStatus Prepare(Action<PooledBuffer> command) => new CommandResult(_node.Answer(NextVote(command))).Status;
+
+    private Action<PooledBuffer> NextVote(Action<PooledBuffer> command) => into =>
+    {
+        Vote(command)(into);
+        CommandEnvelope.SetIdentity(into.WritableSpan, _session, ++_sequence, 0);
+    };
+}
