@@ -6,9 +6,9 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
-using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
+using MemoryCluster = RaftKv.Testing.TestCluster;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
@@ -238,7 +238,7 @@ public sealed class RangeTransactionTests : IDisposable
     [Trait(Tier.Name, Tier.Gate)]
     public async Task An_earlier_feature_level_refuses_the_transaction_at_once()
     {
-        await using var cluster = await TestCluster.StartAsync(1, o => (o.ManualUpgrade, o.RequestTimeout) = (true, TimeSpan.FromHours(1)));
+        await using var cluster = await MemoryCluster.StartAsync(1, o => (o.ManualUpgrade, o.RequestTimeout) = (true, TimeSpan.FromHours(1)));
         foreach (var action in new Func<TenantTransaction, Task>[] { tx => NamesAsync(tx), async tx => tx.Put("x", await NamesAsync(tx)) })
         {
             var running = cluster.Tenant.TransactAsync(action).WaitAsync(TimeSpan.FromMinutes(1));
@@ -246,7 +246,7 @@ public sealed class RangeTransactionTests : IDisposable
         }
     }
 
-    private static Task<TestCluster> StartAsync() => TestCluster.StartAsync(1, o => (o.Groups, o.RequestTimeout) = (3, TimeSpan.FromMinutes(2)));
+    private static Task<MemoryCluster> StartAsync() => MemoryCluster.StartAsync(1, o => (o.Groups, o.RequestTimeout) = (3, TimeSpan.FromMinutes(2)));
 
     private static async Task DisturbAsync(RaftKvNode node, string tenant)
     {
