@@ -74,6 +74,8 @@ internal static class HttpApi
             var (data, locks) = (OutcomeApi.WithReceipts(keys), OutcomeApi.WithReceipts(keys, shouldAwaitKey: false));
             KeyApi.Map(data, tenants);
             RangeApi.Map(data, tenants);
+            PrefixApi.Map(keys, tenants);
+            IndexApi.Map(keys, tenants);
             ElementApi.Map(keys, tenants);
             QueueApi.Map(data, tenants);
             LockApi.Map(locks, tenants);

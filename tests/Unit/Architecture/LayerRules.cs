@@ -24,7 +24,7 @@ internal static class LayerRules
     private static readonly string[] Library = [Engine, $"{Consensus}*", .. new[]
     {
         "Settings", "Api", "Requests", "Keys", "Watches", "Locks", "Transactions", "Collections", "Queues", "Audit", "Tenants", "Cluster",
-        "Backup*", "Metrics", "Facade",
+        "Backup*", "Metrics", "Facade", "Indexes",
     }.Select(folder => $"{Hosting}/{folder}")];
     private static readonly string[] Handler = [.. Library, $"{Http}/Bodies", $"{Http}/Routes", $"{Http}/Responses"];
     private static readonly string[] Command =

@@ -32,7 +32,7 @@ internal sealed class ConsolePage(NodeView node)
     private static readonly string[] Scripts =
     [
         "elements.js", "requests.js", "charts.js", "cluster.js", "failovers.js", "locks.js", "keys.js", "collections.js", "changes.js", "access.js",
-        "queues.js", "survey.js", "tenants.js", "navigation.js", "start.js",
+        "json.js", "records.js", "prefixes.js", "indexes.js", "queues.js", "survey.js", "tenants.js", "navigation.js", "start.js",
     ];
 
     /// <summary>True for the page and the files that it loads.</summary>

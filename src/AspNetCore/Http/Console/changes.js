@@ -21,7 +21,7 @@ async function watch() {
   changes = []
   watchState = 'Connecting'
   showChanges()
-  const path = `${tenantPath()}/watch?${new URLSearchParams({ prefix: filter.prefix.value })}`
+  const path = `${tenantPath()}/watch?${new URLSearchParams({ prefix: dataPrefix })}`
   for (let lastId = null; filter.watch.checked && !signal.aborted;) {
     await whenVisible()
     let state = 'Connecting again'

@@ -75,7 +75,7 @@ function fieldsPart(entry) {
 
 function showElements({ page, place } = {}) {
   $('elements').hidden = !page
-  editor.value.hidden = editor.ttl.readOnly = Boolean(page)
+  editor.ttl.readOnly = Boolean(page)
   if (!page) {
     editor.find.value = ''
     return

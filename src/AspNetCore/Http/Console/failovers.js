@@ -16,7 +16,7 @@ function showFailovers(failovers) {
     ['Time (UTC)', '#Without commits', '', 'Group', 'Leader', 'Cause', ...phases.map(([name]) => `#${name}`)],
     failovers.map(f => [
       stamp(f.time), make('b', {}, duration(f.gapMs)), barOf(f, longest), String(f.group),
-      f.oldLeader === f.newLeader ? f.newLeader : `${f.oldLeader} → ${f.newLeader}`, causes[f.cause] ?? f.cause,
+      !f.oldLeader || f.oldLeader === f.newLeader ? f.newLeader : `${f.oldLeader} → ${f.newLeader}`, causes[f.cause] ?? f.cause,
       ...phases.map(([, field]) => duration(f[field]))]))
 }
 

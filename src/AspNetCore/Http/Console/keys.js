@@ -4,16 +4,25 @@ const filter = $('filter').elements
 const editor = $('editor').elements
 // The tenant whose keys are shown. Its field can have a name that the user is still typing.
 let dataTenant = null
+// The chosen prefix. Its field cannot hold line ends.
+let dataPrefix = ''
 let isDataOpen = false
 let current = null
 // The key that the user has asked for last; null for a new key.
 let chosen = null
 let listing = new AbortController()
-// Keys in the list; null until they are read.
+// Rows of the table of keys; null until they are read.
 let listed = null
-let hasMore = false
+// The place at which more keys begin; null if none follow.
+let listEnd = null
 // True if the last read of the list has failed for a reason that can pass, such as an election.
 let shouldRetry = false
+
+const keysPerPage = 200
+const maxTextBytes = 1 << 20
+
+/* Maximum number of pages with values in one read of the list. Long values make short pages, and further keys come without values. */
+const maxValuePages = 3
 
 const changedText = 'Another client has changed this key. Select it again to see its value.'
 
@@ -21,6 +30,8 @@ const changedText = 'Another client has changed this key. Select it again to see
 const tenantPath = (tenant = dataTenant) => `v1/tenants/${/^(?!\.\.?$)[\w.-]+$/.test(tenant) ? tenant : '~'}`
 
 const keysPath = () => `${tenantPath()}/keys`
+
+const listOrder = () => filter.reverse.checked ? { reverse: true } : {}
 
 /* A key is its path: escaped bytes, since keys need not be text. */
 function pathOf({ key, keyBase64 }) {
@@ -30,6 +41,7 @@ function pathOf({ key, keyBase64 }) {
 const nameOf = ({ key, keyBase64 }) => key ?? `base64:${keyBase64}`
 
 function say(text, isBad = false) {
+  $('editor').hidden &&= !text
   $('message').textContent = text
   $('message').className = isBad ? 'bad' : 'soft'
 }
@@ -39,60 +51,65 @@ async function list(isNext = false) {
   listing.abort()
   listing = new AbortController()
   shouldRetry = false
+  const { signal } = listing
+  const least = lookup ? matchesPerPage : keysPerPage
   // A list that is read again has as many keys as before.
-  const query = new URLSearchParams({ prefix: filter.prefix.value, limit: isNext ? 200 : Math.min(1000, Math.max(200, listed?.length ?? 0)) })
+  const limit = isNext ? least : Math.min(1000, Math.max(least, listed?.length ?? 0))
   try {
-    const after = isNext && listed.length ? `&after=${pathOf(listed.at(-1))}` : ''
-    const page = await (await send(`${keysPath()}?${query}${after}`, { signal: listing.signal })).json()
-    listed = isNext ? [...listed, ...page.keys] : page.keys
-    hasMore = page.hasMore
+    const { keys, next } = await (lookup ? readMatches : readKeys)(isNext ? listEnd : null, limit, signal)
+    listed = [...(isNext ? listed : []), ...keys.map(toRow)]
+    listEnd = next
     showKeys()
   } catch (error) {
-    if (error.name === 'AbortError')
+    if (signal.aborted)
       return
-    listed = null
-    shouldRetry = !(error.status < 500)
-    show($('keys'), make('li', { className: 'soft' }, error.message))
+    shouldRetry = canPass(error)
+    clearKeys(error.message)
   }
 }
 
-function showKeys() {
-  if (!listed)
-    return
-  // The Tab key visits one key only; the arrow keys visit the others.
-  const visited = Math.max(0, listed.findIndex(entry => nameOf(entry) === current?.name))
-  const items = listed.map((entry, i) => make('li', {}, make('button', {
-    type: 'button', title: nameOf(entry), onclick: () => select(entry), 'aria-current': String(current?.name === nameOf(entry)),
-    tabIndex: i === visited ? 0 : -1,
-  }, quote(nameOf(entry)), isCollection(entry) ? make('small', {}, entry.kind) : '',
-  make('span', {}, entry.expiresAt ? left(entry.expiresAt) : ''))))
-  if (hasMore)
-    items.push(make('li', {}, make('button', { type: 'button', tabIndex: -1, onclick: () => list(true) }, 'More keys')))
-  if (items.length === 0)
-    items.push(make('li', { className: 'soft' }, filter.prefix.value ? 'No key has this prefix.' : 'This tenant has no keys yet.'))
-  show($('keys'), ...items)
+async function readKeys(next, limit, signal) {
+  const keys = []
+  for (let valuePages = maxValuePages; valuePages >= 0; valuePages--) {
+    const query = new URLSearchParams({ prefix: dataPrefix, ...listOrder(), limit: limit - keys.length, ...(valuePages && { values: true }) })
+    try {
+      const page = await (await send(`${keysPath()}?${query}${next === null ? '' : `&after=${next}`}`, { signal })).json()
+      keys.push(...page.keys)
+      next = page.hasMore ? pathOf(keys.at(-1)) : null
+      if (next === null || keys.length >= limit)
+        break
+    } catch (error) {
+      // A node before 0.5 refuses the parameter for values.
+      if (error.status !== 400 || !valuePages)
+        throw error
+    }
+  }
+  return { keys, next }
 }
 
-/* A text field changes line ends and cannot show bytes, so such a value is shown but not edited. */
+/* Returns a value as text; undefined if it is binary or too long. */
 function decode(bytes) {
   try {
-    const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes)
-    if (!/[\r\0]/.test(text) && bytes.length <= 1 << 20)
-      return [text, true]
+    return bytes.length > maxTextBytes ? undefined : new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes)
   } catch {
-    // The value is not text.
+    return undefined
   }
+}
+
+function dump(bytes) {
   const lines = []
   for (let i = 0; i < Math.min(bytes.length, 4096); i += 16) {
     const row = [...bytes.subarray(i, i + 16)]
     lines.push(`${i.toString(16).padStart(6, '0')}  ${row.map(b => b.toString(16).padStart(2, '0')).join(' ').padEnd(47)}  ${
       row.map(b => b > 31 && b < 127 ? String.fromCharCode(b) : '.').join('')}`)
   }
-  return [lines.join('\n'), false]
+  return lines.join('\n')
 }
 
 function edit(entry) {
+  const keepsText = entry?.name === current?.name && !$('forms').hidden && $('record').hidden
   current = entry
+  $('editor').hidden &&= !entry
   if (!entry)
     chosen = null
   editor.key.value = entry?.name ?? ''
@@ -102,12 +119,34 @@ function edit(entry) {
   editor.ttl.value = ''
   showExpiry()
   showElements(entry ?? {})
+  $('forms').hidden = !formatJson(entry?.decoded)
+  showValue(!$('forms').hidden && !keepsText)
   $('facts').textContent = !entry ? ''
     : entry.page ? `${entry.page.kind} · ${countOf(entry.page)} · ${size(entry.length)} · revision ${entry.revision}`
     : `${size(entry.length)} · revision ${entry.revision}${entry.isText ? '' : ' · not editable text'}`
   $('save').disabled = editor.value.readOnly
   $('delete').disabled = entry === null
   showKeys()
+}
+
+/* Shows the value formatted, or in its field. Formatting never changes the text that Save writes. */
+function showValue(shouldFormat) {
+  const lines = shouldFormat ? formatJson(current.isText ? editor.value.value : current.decoded) : null
+  $('record').replaceChildren(lines ?? '')
+  $('record').hidden = !lines
+  editor.value.hidden = Boolean(lines || current?.page)
+  $('as-record').ariaPressed = Boolean(lines)
+  $('as-text').ariaPressed = !lines
+  $('as-text').textContent = editor.value.readOnly ? 'As stored' : 'Edit'
+  showIndexWarning()
+  if (shouldFormat && !lines)
+    say('This text cannot be formatted as a JSON object or array.', true)
+}
+
+function clearEditor(isHidden) {
+  edit(null)
+  say('')
+  $('editor').hidden = isHidden
 }
 
 function showExpiry() {
@@ -132,8 +171,11 @@ async function readValue(key) {
   const path = `${keysPath()}/${pathOf(key)}`
   const answer = await send(path)
   const bytes = new Uint8Array(await answer.arrayBuffer())
-  const [text, isText] = decode(bytes)
-  return { ...identify(key, 'string', answer), path, text, isText, length: bytes.length, expiresAt: answer.headers.get('RaftKv-Expires-At') }
+  const decoded = decode(bytes)
+  // A text field changes line ends and cannot show bytes, so such a value is shown but not edited.
+  const isText = decoded !== undefined && !/[\r\0]/.test(decoded)
+  const expiresAt = answer.headers.get('RaftKv-Expires-At')
+  return { ...identify(key, 'string', answer), path, decoded, text: isText ? decoded : dump(bytes), isText, length: bytes.length, expiresAt }
 }
 
 /* Returns the properties that an open key of any kind has. */
@@ -178,13 +220,14 @@ async function save() {
     await select(key)
     say('Saved.')
     list()
+    readTree(true)
   } catch (error) {
     sayFailure(error)
   }
 }
 
 async function remove() {
-  if (!confirm(`Delete ${current.name}?`))
+  if (!confirm(`Delete ${current.name}?${isIndexed(current.name) ? ' Its index entries stay until the next repair.' : ''}`))
     return
   try {
     await send(current.path, { method: 'DELETE', headers: { 'If-Match': `"${current.revision}"` } })
@@ -192,6 +235,7 @@ async function remove() {
     setDataAddress(false)
     say('Deleted.')
     list()
+    readTree(true)
   } catch (error) {
     sayFailure(error)
   }
@@ -204,7 +248,7 @@ let isRefreshing = false
 
 /* Reads the list again, and the open key if asked. Many calls a second mean one request at a time, and at most two of each a second. */
 async function refresh(withKey) {
-  isListOld = true
+  isListOld = isTreeOld = true
   isKeyOld ||= withKey
   if (isRefreshing)
     return
@@ -239,7 +283,7 @@ async function refreshKey() {
     if (current === before && error.status === 404)
       say('This key has expired, or another client has deleted it.', true)
     // The list can be read although the key could not, at the end of an election. No later change may come to repeat the read.
-    else if (!(error.status < 500))
+    else if (canPass(error))
       isListOld = isKeyOld = true
   }
 }
@@ -250,7 +294,7 @@ let countedKeys = 0
 /* Reads an empty list again if the table of tenants counts keys. Once for each count, because the list does not show all that is counted. */
 function refreshEmptyList(tenants) {
   const keys = tenants.find(t => t.name === dataTenant)?.keys
-  if (!isDataOpen || listed?.length !== 0 || filter.prefix.value || keys === countedKeys)
+  if (!isDataOpen || listed?.length !== 0 || dataPrefix || lookup || keys === countedKeys)
     return
   countedKeys = keys
   if (keys)
@@ -264,32 +308,44 @@ function showTimesLeft() {
   const isKeyDue = Boolean(hasExpired(current)) && !current.isChecked
   if (isKeyDue)
     current.isChecked = true
-  if (isKeyDue || shouldRetry || listed?.some(hasExpired))
+  if (isKeyDue || shouldRetry || listed?.some(row => hasExpired(row.key)))
     refresh(isKeyDue || shouldRetry)
-  listed &&= listed.filter(entry => !hasExpired(entry))
+  if (listed?.some(row => row.key.expiresAt)) {
+    listed = listed.filter(row => !hasExpired(row.key))
+    showKeys()
+  }
   showExpiry()
-  showKeys()
+  refreshTree()
   showLocks()
 }
 
 /* Shows what an address names. A key that is open already keeps the text that the user has typed. */
-function openData({ tenant, prefix = '', key, keyBase64 }) {
+function openData({ tenant, prefix = '', key, keyBase64, index, equal = '', reverse }) {
   tenant ||= 'default'
   const asked = key ? { key } : keyBase64 ? { keyBase64 } : null
-  const isOtherList = tenant !== dataTenant || prefix !== filter.prefix.value
-  const isOtherKey = tenant !== dataTenant || asked?.key !== current?.key.key || asked?.keyBase64 !== current?.key.keyBase64 || (chosen && !current)
+  const isOtherTenant = tenant !== dataTenant
+  const isOtherList = isOtherTenant || prefix !== dataPrefix || index !== lookup?.index || equal !== (lookup?.equal ?? '')
+    || (reverse === 'true') !== filter.reverse.checked
+  const isOtherKey = isOtherTenant || asked?.key !== current?.key.key || asked?.keyBase64 !== current?.key.keyBase64 || (chosen && !current)
   filter.tenant.value = dataTenant = tenant
-  filter.prefix.value = prefix
+  filter.prefix.value = dataPrefix = prefix
+  filter.reverse.checked = reverse === 'true'
+  lookup = index ? { index, equal } : null
+  if (isOtherTenant)
+    [branches, indexes, indexError] = [new Map(), null, '']
+  if (isOtherTenant || !isDataOpen)
+    followIndexes()
+  showIndexes()
+  showLookup()
+  readTree(isOtherTenant || !isDataOpen)
   $('its-queues').href = addressOf('queues', { tenant })
   if (isOtherList) {
-    listed = null
     countedKeys = 0
-    show($('keys'))
+    clearKeys('')
     list()
   }
   if (isOtherKey) {
-    edit(null)
-    say('')
+    clearEditor(!asked)
     if (asked)
       load(asked)
   } else {
@@ -309,12 +365,14 @@ function openData({ tenant, prefix = '', key, keyBase64 }) {
 function closeData() {
   isDataOpen = false
   lockReading.abort()
+  indexReading.abort()
   watching.abort()
 }
 
 /* The link of the navigation leads back to the same place. */
 function setDataAddress(isStep) {
-  const address = addressOf('data', { tenant: dataTenant, prefix: filter.prefix.value, key: chosen?.key, keyBase64: chosen?.keyBase64 })
+  const address = addressOf('data',
+    { tenant: dataTenant, prefix: dataPrefix, ...lookup, ...listOrder(), key: chosen?.key, keyBase64: chosen?.keyBase64 })
   $('to-data').href = address
   if (isDataOpen)
     setAddress(address, isStep)
@@ -327,14 +385,27 @@ function select(key) {
 }
 
 $('filter').onsubmit = event => event.preventDefault()
-filter.tenant.onchange = () => navigate('data', { tenant: filter.tenant.value.trim(), prefix: filter.prefix.value })
+filter.tenant.onchange = () => navigate('data', { tenant: filter.tenant.value.trim(), prefix: dataPrefix })
 filter.prefix.oninput = () => {
+  dataPrefix = filter.prefix.value
+  lookup = null
+  listEnd = null
+  $('more').hidden = true
+  $('counted').textContent = ''
   list()
+  readTree(false)
+  showIndexes()
+  showLookup()
   setDataAddress(false)
 }
 filter.prefix.onchange = () => {
   followLocks()
   watch()
+}
+filter.reverse.onchange = () => {
+  clearKeys('')
+  list()
+  setDataAddress(true)
 }
 filter.watch.onchange = watch
 $('editor').onsubmit = event => {
@@ -342,17 +413,15 @@ $('editor').onsubmit = event => {
   save()
 }
 $('delete').onclick = remove
+$('as-record').onclick = () => showValue(true)
+$('as-text').onclick = () => showValue(false)
 $('new').onclick = () => {
-  edit(null)
+  clearEditor(false)
   setDataAddress(true)
-  say('')
   editor.key.focus()
 }
-$('keys').onkeydown = event => {
-  const step = { ArrowDown: 'nextElementSibling', ArrowUp: 'previousElementSibling' }[event.key]
-  const next = step && event.target.closest('li')?.[step]?.querySelector('button')
-  if (next) {
-    event.preventDefault()
-    next.focus()
-  }
+$('close').onclick = () => {
+  $('keys').querySelector('[aria-current=true]')?.focus()
+  clearEditor(true)
+  setDataAddress(true)
 }

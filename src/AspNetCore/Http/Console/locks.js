@@ -18,7 +18,7 @@ async function followLocks() {
     try {
       await whenVisible()
       const start = performance.now()
-      const query = new URLSearchParams({ prefix: filter.prefix.value, limit: maxLocks + 1 })
+      const query = new URLSearchParams({ prefix: dataPrefix, limit: maxLocks + 1 })
       locks = await (await send(`${tenantPath()}/locks?${query}`, { signal })).json()
       showLocks()
       // The node looks through all keys for locks. A tenant with many keys is read less often.

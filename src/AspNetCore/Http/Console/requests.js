@@ -112,6 +112,21 @@ async function send(path, options = {}) {
   throw refusal
 }
 
+/* True if the reason of a failed request can pass, such as an election or a used quota. */
+const canPass = error => !(error.status < 500) || error.status === 429
+
+/* Reads JSON from a route that nodes before 0.5 refuse. A load balancer can choose another node for the next attempt. */
+async function readNewRoute(path, signal) {
+  for (let attempts = 3; ; attempts--) {
+    try {
+      return await (await send(path, { signal })).json()
+    } catch (error) {
+      if (attempts === 1 || ![403, 404].includes(error.status))
+        throw error
+    }
+  }
+}
+
 /*
  * Reads server-sent events. An EventSource cannot send a token. Throws `released` if the connection was needed for another request, and
  * another error after `silence` milliseconds without an event.

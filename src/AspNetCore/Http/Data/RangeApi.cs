@@ -10,7 +10,7 @@ namespace RaftKv.AspNetCore.Http;
 internal static class RangeApi
 {
     /// <summary>Length of all keys and values at which a list ends before its limit.</summary>
-    private const int MaxListBytes = 1 << 20;
+    internal const int MaxListBytes = 1 << 20;
 
     private static readonly RouteParameter[] Bounds =
     [
@@ -141,7 +141,7 @@ internal static class RangeApi
     }
 
     /// <summary>Writes a <see cref="KeyList"/> in pieces.</summary>
-    private static async Task<(int Status, byte[] Body)> WriteValuesAsync(
+    internal static async Task<(int Status, byte[] Body)> WriteValuesAsync(
         HttpContext context, RangePage<KeyEntry> page, MemoryLane.Reservation memory)
     {
         SlowClientGuard.Begin(context, memory);

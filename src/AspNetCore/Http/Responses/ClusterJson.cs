@@ -53,6 +53,8 @@ namespace RaftKv.AspNetCore.Http;
 [JsonSerializable(typeof(KeyList))]
 [JsonSerializable(typeof(KeyCount))]
 [JsonSerializable(typeof(KeysRequest))]
+[JsonSerializable(typeof(PrefixList))]
+[JsonSerializable(typeof(List<IndexSummary>))]
 [JsonSerializable(typeof(ElementResponse))]
 [JsonSerializable(typeof(QueueList))]
 [JsonSerializable(typeof(MessageList))]

@@ -6,6 +6,7 @@ using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Indexes;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
@@ -107,6 +108,7 @@ internal sealed record Problem(ProblemCode Code, string Detail)
         MembershipException or GroupChangeException or RestoreException => ProblemCode.ChangeNotPossible,
         LockMismatchException or StaleFencingTokenException => ProblemCode.StaleToken,
         WrongValueException => ProblemCode.WrongValue,
+        IndexNotReadyException => ProblemCode.IndexNotReady,
         TransactionConflictException => ProblemCode.TransactionConflict,
         LimitExceededException or TooLongException => ProblemCode.TooLong,
         QuotaExceededException => ProblemCode.QuotaExceeded,
@@ -126,7 +128,7 @@ internal sealed record Problem(ProblemCode Code, string Detail)
             or ProblemCode.LockFree => StatusCodes.Status404NotFound,
         ProblemCode.MethodNotAllowed => StatusCodes.Status405MethodNotAllowed,
         ProblemCode.AlreadyExists or ProblemCode.ChangeNotPossible or ProblemCode.LockHeld or ProblemCode.StaleToken or ProblemCode.WrongValue
-            or ProblemCode.TransactionConflict => StatusCodes.Status409Conflict,
+            or ProblemCode.IndexNotReady or ProblemCode.TransactionConflict => StatusCodes.Status409Conflict,
         ProblemCode.LockLost => StatusCodes.Status410Gone,
         ProblemCode.ConditionFailed => StatusCodes.Status412PreconditionFailed,
         ProblemCode.TooLong => StatusCodes.Status413PayloadTooLarge,

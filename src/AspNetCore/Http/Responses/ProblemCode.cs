@@ -52,6 +52,9 @@ internal enum ProblemCode
     /// <summary>The operation does not fit the value of the key.</summary>
     WrongValue,
 
+    /// <summary>The index does not exist, or its build has not ended.</summary>
+    IndexNotReady,
+
     /// <summary>Other requests changed the keys of the transaction at each attempt.</summary>
     TransactionConflict,
 

@@ -52,7 +52,7 @@ public sealed class RoleTests
         [RouteAccess.ReadTenant] =
         [
             "getKey", "getLock", "getMessageValue", "listElements", "listGuards", "listKeys", "listLocks", "listQueues", "peekMessages", "setCookie",
-            "watch", "getTenantOutcome", "countKeys", "getKeys",
+            "watch", "getTenantOutcome", "listPrefixes", "listIndexes", "lookUpRecords", "countKeys", "getKeys",
         ],
         [RouteAccess.WriteTenant] =
         [
