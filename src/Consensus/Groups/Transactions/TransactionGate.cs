@@ -41,6 +41,7 @@ internal enum GateDecision
 /// waits for a transaction, and for another key (TransactionGateTests).
 /// Invariant: read-only transactions share the lock on a key, and pass no write that waits for it
 /// (TransactionWaitTests).
+/// Invariant: writes that only test the revision of a plain value without expiry do not wait for each other (SharedConditionTests).
 /// Invariant: a read of several keys waits for a bounded number of transactions, whatever other clients write
 /// (TransactionWaitTests).
 /// </remarks>
@@ -119,11 +120,11 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
             return GateDecision.Wait;
         if (SettleTransactionCommand.TryReadCommand(command, group, out var vote) && WaitingVotes.ShouldKeep(vote))
             return GateDecision.Refuse;
-        ReadScope(command);
+        ReadScope(command, machine);
         var isTransaction = CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction;
         var isHeld = machine.ShouldDelayCommand(_scope, _endingKeys);
         // The transaction holds the keys itself: the first reply was lost, and the session knows the result.
-        if (isTransaction && (isHeld || _scope.HasRanges || _scope.Completions.Count > 0) && machine.HasVoted(command))
+        if (isTransaction && (isHeld || _scope.HasRanges || _scope.Completions.Count + _scope.SharedKeys.Count > 0) && machine.HasVoted(command))
             return GateDecision.Propose;
         if (HasReservations)
         {
@@ -135,7 +136,8 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
 
         // Read-only transactions share the lock on a key. A waiting writer blocks new readers, so readers cannot starve it.
         var mustWait = isHeld || (isTransaction
-            && (IsReserved(_reservedKeys, _scope.Keys, since)
+            && (IsKeyReserved(since)
+                || _scope.SharedKeys.Exists(_waitingWriteKeys.Contains)
                 || IsReserved(_reservedKeys, _scope.Completions, since)
                 || IsReserved(_reservedPartitions, _scope.BatchPartitions, since)
                 || _ranges.IsReserved(since)
@@ -149,17 +151,23 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
             Reserve(_delayedPartitions, _scope.BatchPartitions.Count > 0 ? _scope.BatchPartitions : [CommandEnvelope.Partition(command)], since);
         // A single key is free for a moment after each transaction. Several keys might never be free at the same time,
         // so they are reserved.
-        if (isTransaction || _scope.Keys.Count > 1)
+        if (isTransaction || _scope.Keys.Count + _scope.SharedKeys.Count > 1)
+        {
             Reserve(_reservedKeys, _scope.Keys, since);
+            Reserve(_reservedKeys, _scope.SharedKeys.ConvertAll(SharedMark), since);
+        }
+
         // The completions of a busy queue overlap without a pause.
         Reserve(_reservedKeys, _scope.AwaitedCompletions, since);
         if (isTransaction)
         {
-            WaitingVotes.Add(new VoteId(group, CommandEnvelope.Session(command), CommandEnvelope.Sequence(command)), _scope.Keys);
+            WaitingVotes.Add(
+                new VoteId(group, CommandEnvelope.Session(command), CommandEnvelope.Sequence(command)), [.. _scope.Keys, .. _scope.SharedKeys]);
         }
         else
         {
             _waitingWriteKeys.UnionWith(_scope.Keys);
+            _waitingWriteKeys.UnionWith(_scope.SharedKeys.Select(SharedMark));
             _waitingWritePartitions.UnionWith(_scope.Partitions);
         }
 
@@ -177,7 +185,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
             return;
         }
 
-        ReadScope(command);
+        ReadScope(command, machine);
         machine.WriteConflict(_scope, result);
     }
 
@@ -241,7 +249,9 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
             OnEndProposed(command, index);
         if (CommandEnvelope.Kind(command) != CommandKind.PrepareTransaction)
             return;
-        _scope.Read(command);
+        _scope.Read(command, machine);
+        foreach (var key in _scope.SharedKeys)
+            _preparingKeys[SharedMark(key)] = index;
         foreach (var key in _scope.Keys)
             _preparingKeys[key] = index;
         foreach (var queue in _scope.Completions)
@@ -320,6 +330,9 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         _delayedPartitions.Clear();
     }
 
+    /// <summary>Returns the hash under which the gate notes that a command only tests a key.</summary>
+    private static ulong SharedMark(ulong key) => key ^ 0x3333_3333_3333_3333;
+
     private static void Reserve<T>(Dictionary<T, long> reserved, List<T> names, long since)
         where T : notnull
     {
@@ -359,11 +372,18 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         ShouldRetryWaiting = true;
     }
 
-    private void ReadScope(ReadOnlySpan<byte> command)
+    private void ReadScope(ReadOnlySpan<byte> command, StateMachine? sharing = null)
     {
-        _scope.Read(command);
+        _scope.Read(command, sharing);
         _ranges.Read(command, _scope);
     }
+
+    /// <summary>True if a key of the command is noted for another one, unless both only test it.</summary>
+    private bool HasConflict(Predicate<ulong> isNoted) =>
+        _scope.SharedKeys.Exists(isNoted) || _scope.Keys.Exists(key => isNoted(key) || isNoted(SharedMark(key)));
+
+    private bool IsKeyReserved(long since) =>
+        _reservedKeys.Count > 0 && HasConflict(key => _reservedKeys.TryGetValue(key, out var first) && first <= since);
 
     private bool IsOutcomeQuery(ReadOnlySpan<byte> command) =>
         CommandEnvelope.Kind(command) == CommandKind.ResolveOutcome
@@ -374,7 +394,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     {
         var applied = machine.Applied.Index;
         Predicate<ulong> isPreparing = key => _preparingKeys.GetValueOrDefault(key) > applied;
-        return _ranges.IsPreparing() || _scope.Keys.Exists(isPreparing) || _scope.AwaitedCompletions.Exists(isPreparing)
+        return _ranges.IsPreparing() || HasConflict(isPreparing) || _scope.AwaitedCompletions.Exists(isPreparing)
             || _scope.Partitions.Exists(partition => _preparingPartitions.GetValueOrDefault(partition) > applied);
     }
 
@@ -384,11 +404,11 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     /// </summary>
     private bool IsBehindAnother(ReadOnlySpan<byte> command)
     {
-        if (_scope.Keys.Count == 0 || (_waitingWriteKeys.Count == 0 && _waitingWritePartitions.Count == 0))
+        if (_scope.Keys.Count + _scope.SharedKeys.Count == 0 || (_waitingWriteKeys.Count == 0 && _waitingWritePartitions.Count == 0))
             return false;
         return _waitingWritePartitions.Contains(CommandEnvelope.Partition(command))
             || _scope.BatchPartitions.Exists(_waitingWritePartitions.Contains)
-            || _scope.Keys.Exists(_waitingWriteKeys.Contains);
+            || HasConflict(_waitingWriteKeys.Contains);
     }
 
     private void OnEndProposed(ReadOnlySpan<byte> command, ulong index)

@@ -16,10 +16,19 @@ namespace RaftKv.Engine.State.Machine;
 /// </remarks>
 public sealed class CommandScope
 {
+    /// <summary>Number of conditions of a batch that can be shared. Each costs a lookup in the store.</summary>
+    private const int MaxSharedConditions = 16;
+
+    private StateMachine? _machine;
     private bool _isVote;
 
     /// <summary>Keys, by <see cref="HeldKey.HashOf"/>.</summary>
     public List<ulong> Keys { get; } = [];
+
+    /// <summary>
+    /// Keys of conditions that other commands may test at the same time. <see cref="Keys"/> has them only if the command uses them again.
+    /// </summary>
+    public List<ulong> SharedKeys { get; } = [];
 
     /// <summary>
     /// <see cref="UsedQueue.CompletionsOf"/> for each key, because any of them may be a queue. The work on a queue adds none: it need not wait
@@ -49,8 +58,12 @@ public sealed class CommandScope
     public byte[]? FoundKey { get; private set; }
 
     /// <summary>Reads an encoded command and replaces the result of the previous one.</summary>
-    public void Read(ReadOnlySpan<byte> command)
+    /// <param name="command">The command.</param>
+    /// <param name="machine">The state that decides the <see cref="SharedKeys"/>; null for none.</param>
+    public void Read(ReadOnlySpan<byte> command, StateMachine? machine = null)
     {
+        _machine = machine;
+        SharedKeys.Clear();
         Keys.Clear();
         AwaitedCompletions.Clear();
         Completions.Clear();
@@ -74,10 +87,10 @@ public sealed class CommandScope
         }
     }
 
-    private void Add(uint partition, ReadOnlySpan<byte> key, bool passesCompletions = false)
+    private void Add(uint partition, ReadOnlySpan<byte> key, bool passesCompletions = false, bool isShared = false)
     {
         var hash = HeldKey.HashOf(partition, key);
-        Keys.Add(hash);
+        (isShared ? SharedKeys : Keys).Add(hash);
         if (!passesCompletions)
             AwaitedCompletions.Add(UsedQueue.CompletionsOf(hash));
         else if (_isVote)
@@ -104,8 +117,8 @@ public sealed class CommandScope
         var count = 0u;
         for (; count < Math.Min(batch.ConditionCount, CommandLimits.AccessCeiling); count++)
         {
-            BatchCommand.TryReadCondition(ref parts, out _, out var key);
-            Add(partition, key);
+            BatchCommand.TryReadCondition(ref parts, out var revision, out var key);
+            Add(partition, key, isShared: count < MaxSharedConditions && _machine?.CanShareCondition(partition, key, revision) is true);
         }
 
         while (count++ < CommandLimits.AccessCeiling && BatchCommand.TryReadCommand(ref parts, out var kind, out var body))

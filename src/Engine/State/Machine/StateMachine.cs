@@ -144,7 +144,7 @@ public sealed partial class StateMachine : IDisposable
     /// <summary>Writes the result of a command that is refused because transactions hold its keys.</summary>
     public void WriteConflict(CommandScope scope, PooledBuffer result)
     {
-        var key = scope.Keys.Find(_context.Holds.IsHeld);
+        var key = scope.Keys.Find(_context.Holds.IsHeld) is not 0 and var held ? held : scope.SharedKeys.Find(_context.Holds.IsHidden);
         result.Clear();
         new KeyConflict(key, _context.Holds.IsHeld(key) ? _context.Prepared.FindHolder(key) : default).Write(result);
     }
@@ -200,6 +200,12 @@ public sealed partial class StateMachine : IDisposable
                 return true;
         }
 
+        foreach (var key in scope.SharedKeys)
+        {
+            if (holds.IsHidden(key) && !ending.ContainsKey(key))
+                return true;
+        }
+
         foreach (var queue in scope.AwaitedCompletions)
         {
             if (holds.CountHolders(queue) is > 0 and var holders && holders > ending.GetValueOrDefault(queue))
@@ -208,6 +214,14 @@ public sealed partial class StateMachine : IDisposable
 
         return (scope.Completions.Count > 0 && scope.Completions.Exists(holds.IsHidden)) || scope.Partitions.Exists(holds.IsAnyHeld);
     }
+
+    /// <summary>
+    /// True if a condition can hold only for a missing key or a plain value without expiry, which a vote does not hide. A revision that is not
+    /// applied yet could have an expiry.
+    /// </summary>
+    internal bool CanShareCondition(uint partition, ReadOnlySpan<byte> key, ulong revision) =>
+        !IsInSlices && IsServed(partition) && revision <= RevisionOf(partition) && key.Length <= CommandLimits.KeyCeiling
+        && (!State.TryGetListed(new Space(partition, Keyspace.User), key, out var listed) || listed is { ExpireAt: 0, Kind: ValueKind.Bytes });
 
     public int SessionCount => _sessions.Count;
 
