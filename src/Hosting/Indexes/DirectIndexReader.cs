@@ -109,7 +109,7 @@ internal sealed class DirectIndexReader(RecordStore store, IndexQuery query) : I
         var (began, timeout) = (_client.Clock.GetTimestamp(), options.Timeout ?? _client.Timeout);
         for (var rounds = 1; ; rounds++)
         {
-            var (index, entries, values) = await _client.TransactAsync(async transaction =>
+            var (index, entries, values) = await _client.ReadAtOneMomentAsync(async transaction =>
             {
                 var (found, page) = await new TransactionIndexReader(Store, Query, transaction)
                     .ReadEntriesAsync(options with { Timeout = null }).ConfigureAwait(false);

@@ -19,6 +19,7 @@ internal sealed class IndexBuilder(RecordStore store, CancellationToken cancella
         while (!index.IsReady)
         {
             (index, var state) = await _steps.RetryAsync(() => StepAsync(index)).ConfigureAwait(false);
+            store.Forget();
             progress?.Report(index.Describe(Keys.Prefix, state));
             if (state.HasFailed())
                 throw new DuplicateValueException(state.Duplicates, "The index is not ready: correct the records, and add it again.");
@@ -36,6 +37,7 @@ internal sealed class IndexBuilder(RecordStore store, CancellationToken cancella
             transaction.Put(Keys.Definitions, stored.ToBytes());
             return (true, stored);
         }, default, cancellationToken).ConfigureAwait(false);
+        store.Forget();
         await store.RemoveDroppedAsync(_steps, rest).ConfigureAwait(false);
         return existed;
     }

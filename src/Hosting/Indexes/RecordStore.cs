@@ -40,6 +40,17 @@ internal sealed class RecordStore(TenantClient client, string prefix)
     public async ValueTask<KnownIndexes> ReadIndexesAsync(TenantTransaction transaction) =>
         Remember(await transaction.GetAsync(Keys.Definitions).ConfigureAwait(false));
 
+    /// <summary>Takes the definitions from the cache if possible. The transaction checks them at its end.</summary>
+    public ValueTask<KnownIndexes> AssumeIndexesAsync(TenantTransaction transaction)
+    {
+        if (Cached is { } known)
+            transaction.Assume(Keys.Definitions, known.Entry);
+        return ReadIndexesAsync(transaction);
+    }
+
+    /// <summary>Empties the cache after a change of the definitions, which would otherwise repeat the next transactions.</summary>
+    public void Forget() => _cache.TryRemove(Keys.Prefix, out _);
+
     public async Task<IReadOnlyList<IndexDescription>> DescribeAsync(CancellationToken cancellationToken)
     {
         var descriptions = new List<IndexDescription>();
@@ -53,7 +64,7 @@ internal sealed class RecordStore(TenantClient client, string prefix)
         return descriptions;
     }
 
-    public KnownIndexes Remember(Entry? entry)
+    private KnownIndexes Remember(Entry? entry)
     {
         if (Cached is { } known && known.IsSame(entry))
             return known;

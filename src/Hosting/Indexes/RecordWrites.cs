@@ -19,9 +19,11 @@ internal static class RecordWrites
         this RecordStore store, TenantTransaction transaction, byte[] key, ReadOnlyMemory<byte>? value, WriteOptions options)
     {
         var keys = store.Keys;
-        var indexes = (await store.ReadIndexesAsync(transaction).ConfigureAwait(false)).Stored.Indexes;
+        var indexes = (await store.AssumeIndexesAsync(transaction).ConfigureAwait(false)).Stored.Indexes;
         var added = keys.EntryKeys(indexes, key, value);
-        var old = await transaction.GetAsync(key).ConfigureAwait(false);
+        // One request fetches all that a new record needs.
+        ReadOnlyMemory<byte>[] needed = [key, .. added.Where(static entry => entry.IsUnique).Select(static entry => entry.Key)];
+        var old = (await transaction.GetManyAsync(needed).ConfigureAwait(false))[0];
         if (options.Condition == (old is null ? WriteCondition.IfPresent : WriteCondition.IfAbsent))
             return false;
         var removed = new List<byte[]>();

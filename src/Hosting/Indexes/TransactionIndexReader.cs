@@ -10,7 +10,10 @@ internal sealed class TransactionIndexReader(RecordStore store, IndexQuery query
     {
         var range = await ResolveAsync(options).ConfigureAwait(false);
         var count = 0;
-        await foreach (var entry in transaction.ScanAsync(range.Range, options with { Limit = 0, Continuation = null }).ConfigureAwait(false))
+        var entries = range.IsSingle
+            ? PageOf(range, await transaction.GetAsync(range.Range.From).ConfigureAwait(false)).Items.ToAsyncEnumerable()
+            : transaction.ScanAsync(range.Range, options with { Limit = 0, Continuation = null });
+        await foreach (var entry in entries.ConfigureAwait(false))
         {
             var owner = Store.Keys.OwnerOf(entry.Entry);
             var record = (await transaction.GetPlainAsync([owner]).ConfigureAwait(false))[0];
@@ -39,5 +42,5 @@ internal sealed class TransactionIndexReader(RecordStore store, IndexQuery query
     }
 
     private async ValueTask<EntryRange> ResolveAsync(ScanOptions options) =>
-        Query.Resolve(Store.Keys, (await Store.ReadIndexesAsync(transaction).ConfigureAwait(false)).Stored, options);
+        Query.Resolve(Store.Keys, (await Store.AssumeIndexesAsync(transaction).ConfigureAwait(false)).Stored, options);
 }

@@ -34,8 +34,7 @@ public sealed class TransactionRecords<T>
     public ValueTask<RecordEntry<T>?> FindAsync(string index, object? value) => FindAsync(index, IndexRange.Of([value]));
 
     /// <inheritdoc cref="RecordSet{T}.FindAsync(string, IndexRange, ReadOptions, CancellationToken)"/>
-    public ValueTask<RecordEntry<T>?> FindAsync(string index, IndexRange range) =>
-        _type.ReadFirstAsync(Reader(index, range, default).GetPageAsync(new ScanOptions { Limit = 1 }, CancellationToken.None));
+    public ValueTask<RecordEntry<T>?> FindAsync(string index, IndexRange range) => ScanAsync(index, range).FirstOrDefaultAsync();
 
     /// <inheritdoc cref="RecordSet{T}.GetPageAsync"/>
     public ValueTask<RangePage<RecordEntry<T>>> GetPageAsync(string index, IndexRange range, ScanOptions options = default) =>

@@ -57,7 +57,7 @@ public sealed partial class TenantTransaction
     internal int ReadCount => _reads.Count + _queries.Count + Ranges.Count();
 
     /// <summary>True if all reads saw the same moment: they saw one revision of one key, or come from one request or the snapshot.</summary>
-    internal bool IsOfOneMoment => _ownReads == 0 || (!Ranges.Any()
+    internal bool IsOfOneMoment => _ownReads == 0 || (!_hasAssumed && !Ranges.Any()
         && _reads.Count + _queries.Values.DistinctBy(q => (q.Key, q.Answer.Revision)).Count() + (_hasSeenOtherKind ? 1 : 0)
             <= Math.Max(1, _keysReadTogether));
 

@@ -2,6 +2,7 @@ using System.Runtime.ExceptionServices;
 using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
+using RaftKv.Hosting.Indexes;
 using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Requests;
@@ -59,6 +60,14 @@ internal static class TransactionRunner
                     ? await client.ReadTogetherAsync(transaction, retry, cancellationToken).ConfigureAwait(false)
                     : null;
         }
+    }
+
+    /// <summary>Runs a transaction without writes. Like any other read, it may run inside the delegate of another transaction.</summary>
+    public static async Task<T> ReadAtOneMomentAsync<T>(
+        this TenantClient client, Func<TenantTransaction, Task<T>> read, RequestOptions options, CancellationToken cancellationToken)
+    {
+        s_current.Value = null;
+        return await client.TransactAsync(read, options, cancellationToken).ConfigureAwait(false);
     }
 
     public static Task TransactAsync(
@@ -151,7 +160,8 @@ internal static class TransactionRunner
             if (transaction.FailedQuery is { } caught)
                 failure = ExceptionDispatchInfo.Capture(caught);
         }
-        catch (Exception e) when (e is WrongValueException or not (OperationCanceledException or RaftKvException))
+        catch (Exception e) when (
+            e is WrongValueException or DuplicateValueException or IndexNotReadyException or not (OperationCanceledException or RaftKvException))
         {
             failure = ExceptionDispatchInfo.Capture(e);
         }

@@ -2,7 +2,7 @@ using RaftKv.Engine;
 
 namespace RaftKv.Hosting.Indexes;
 
-/// <summary>The index does not exist, or its build has not ended. <see cref="RecordSet{T}.AddIndexAsync"/> makes it ready.</summary>
+/// <summary>The index does not exist, or its build has not ended. <c>AddIndexAsync</c> makes it ready.</summary>
 public sealed class IndexNotReadyException : RaftKvException
 {
     internal IndexNotReadyException(string prefix, string index, string state)

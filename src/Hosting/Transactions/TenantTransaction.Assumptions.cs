@@ -1,0 +1,20 @@
+namespace RaftKv.Hosting.Transactions;
+
+/// <content>Records from a cache.</content>
+public sealed partial class TenantTransaction
+{
+    private bool _hasAssumed;
+
+    /// <summary>Lets the first attempt use a cached record as if it had read it. The attempt is repeated if the record is outdated.</summary>
+    internal void Assume(byte[] key, Entry? cached)
+    {
+        Enter();
+        using var call = new Call(this);
+        if (_retry.HasConflicted || IsKnown(key))
+            return;
+        CountRead(key.Length, cached?.Value.Length ?? 0);
+        _reads.Add(key, cached);
+        _ownReads++;
+        _hasAssumed = true;
+    }
+}
