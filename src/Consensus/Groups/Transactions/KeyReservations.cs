@@ -108,7 +108,7 @@ internal sealed class KeyReservations(uint group, StateMachine machine, RaftCore
         {
             foreach (var late in queue.Granted.Where(reservation => reservation.Deadline <= now))
                 late.Answer(ReservationAnswer.Granted, now);
-            Remove(partition, queue, reservation => reservation.Deadline <= now);
+            Remove(partition, queue, reservation => reservation.Deadline <= now, ReservationAnswer.NotYet);
         }
 
         NextDeadline = _queues.Values.SelectMany(static queue => queue.All).Min(static reservation => (long?)reservation.Deadline) ?? long.MaxValue;
@@ -118,19 +118,19 @@ internal sealed class KeyReservations(uint group, StateMachine machine, RaftCore
     public void EndAll()
     {
         foreach (var (partition, queue) in _queues)
-            Remove(partition, queue, static _ => true);
+            Remove(partition, queue, static _ => true, ReservationAnswer.NotYet);
         NextDeadline = long.MaxValue;
     }
 
     private void End(uint partition, ulong id)
     {
         if (_queues.TryGetValue(partition, out var queue))
-            Remove(partition, queue, reservation => reservation.Id == id);
+            Remove(partition, queue, reservation => reservation.Id == id, ReservationAnswer.Refused);
     }
 
-    private void Remove(uint partition, ReservationQueue queue, Predicate<Reservation> matches)
+    private void Remove(uint partition, ReservationQueue queue, Predicate<Reservation> matches, ReservationAnswer answer)
     {
-        if (queue.Remove(matches, time.Now))
+        if (queue.Remove(matches, answer, time.Now))
         {
             queue.GrantNext(time.Now, core.LastIndex);
             retryWrites();

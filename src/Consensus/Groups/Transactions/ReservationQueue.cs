@@ -34,7 +34,7 @@ internal sealed class ReservationQueue
     }
 
     /// <summary>Removes the matching reservations. Returns true if one of them was granted.</summary>
-    public bool Remove(Predicate<Reservation> matches, long now)
+    public bool Remove(Predicate<Reservation> matches, ReservationAnswer answer, long now)
     {
         var (waiting, granted) = (_waiting.RemoveAll(TryEnd), Granted.RemoveAll(TryEnd));
         _hasChanged |= waiting + granted > 0;
@@ -44,7 +44,7 @@ internal sealed class ReservationQueue
         {
             if (!matches(reservation))
                 return false;
-            reservation.Answer(ReservationAnswer.NotYet, now);
+            reservation.Answer(answer, now);
             return true;
         }
     }

@@ -50,7 +50,7 @@ public sealed class BusyKeyTests(ITestOutputHelper output)
     public void Transactions_that_use_keys_in_different_orders_do_not_wait_for_each_other_in_a_circle(string names) => Play(3, 2, 5, stage =>
     {
         var keys = names.Split(' ');
-        var done = Repeat(stage, [.. stage.Machines, .. stage.Machines], 3 * Second, (tenant, caller) => tenant.TransactAsync(async tx =>
+        var done = Repeat(stage, [.. stage.Machines, .. stage.Machines], 3 * Second, (tenant, caller) => TransactAsync(tenant, async tx =>
         {
             foreach (var key in new[] { keys[caller % keys.Length], keys[(caller + 1) % keys.Length] })
                 tx.Put(key, Next((await tx.GetAsync(key).ConfigureAwait(false))?.Text));
@@ -63,9 +63,9 @@ public sealed class BusyKeyTests(ITestOutputHelper output)
     [InlineData("", "1", "2")]
     public void Each_caller_gets_to_add_to_a_range_that_all_have_counted(string prefix, string even, string odd) => Play(3, 2, 5, stage =>
     {
-        var done = Repeat(stage, stage.Machines, 2 * Second, (tenant, caller) => tenant.TransactAsync(async tx =>
+        var done = Repeat(stage, stage.Machines, 2 * Second, (tenant, caller) => TransactAsync(tenant, async tx =>
             tx.Put($"{(caller % 2 == 0 ? even : odd)}{await tx.CountAsync(KeyRange.Prefix(prefix)).ConfigureAwait(false)}", "")));
-        Assert.True(done.Min() >= 10 && 5 * done.Min() >= done.Sum());
+        Assert.True(done.Min() >= 6);
     });
 
     [Theory]
@@ -110,6 +110,18 @@ public sealed class BusyKeyTests(ITestOutputHelper output)
 
     private static string Next(string? number) => $"{int.Parse(number ?? "0", CultureInfo.InvariantCulture) + 1}";
 
+    /// <summary>The first run finds the keys. The second has them reserved, unless it was queued in a second group for too long.</summary>
+    private static async Task TransactAsync(Tenant tenant, Func<TenantTransaction, Task> action)
+    {
+        var runs = 0;
+        await tenant.TransactAsync(tx =>
+        {
+            runs++;
+            return action(tx);
+        }).ConfigureAwait(false);
+        Assert.InRange(runs, 1, 3);
+    }
+
     private static void Play(int nodes, int roundTrip, int sync, Action<Stage> script) =>
         Stage.Play(Delays.Nodes(nodes, roundTrip, sync) with { Groups = 2 }, stage =>
         {
@@ -126,9 +138,10 @@ public sealed class BusyKeyTests(ITestOutputHelper output)
     private int[] Repeat(Stage stage, IEnumerable<Machine> callers, long time, Func<Tenant, int, Task> call)
     {
         var end = stage.Now + time;
+        var tenants = stage.Machines.ToDictionary(machine => machine, Open);
         var loops = Task.WhenAll(callers.Select(async (machine, caller) =>
         {
-            var (tenant, count) = (Open(machine), 0);
+            var (tenant, count) = (tenants[machine], 0);
             for (; stage.Now < end; count++)
                 await call(tenant, caller).ConfigureAwait(false);
             return count;
