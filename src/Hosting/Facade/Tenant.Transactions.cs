@@ -121,7 +121,7 @@ public sealed partial class Tenant
     /// through <see cref="Collections.TenantHash{T}.In"/>. Transactions cannot be nested.</para>
     /// <para>An exception of the delegate cancels the transaction and reaches the caller. A transaction without writes
     /// returns a consistent view of one moment.</para>
-    /// <para>Transactions that change the same key delay each other. Use
+    /// <para>Transactions that change the same key take turns, the oldest first. Use
     /// <see cref="IncrementAsync(string, long, WriteOptions, CancellationToken)"/> for counters and
     /// <see cref="BatchAsync"/> for writes without reads.</para>
     /// </remarks>
