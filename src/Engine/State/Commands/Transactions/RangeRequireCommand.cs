@@ -13,7 +13,7 @@ namespace RaftKv.Engine.State.Commands.Transactions;
 /// Body: <see cref="RangeTerms"/> (1), start and end (each length, bytes; an empty end for none), the ascending keys (each length, bytes) as one
 /// field (length, bytes), then their revisions (8 each; 0 for any).
 /// </summary>
-/// <remarks>Invariant: the command names no partition, so it stays valid over splits and moves (<c>RangeTransactionTests</c>).</remarks>
+/// <remarks>Invariant: the command names no partition, so it stays valid over splits and moves (<c>RangeTransactionClusterTests</c>).</remarks>
 public readonly ref struct RangeRequireCommand : ICommand<RangeRequireCommand>
 {
     internal static CommandDefinition Definition { get; } = CommandDefinition.For<RangeRequireCommand>(
