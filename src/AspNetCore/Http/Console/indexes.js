@@ -18,21 +18,19 @@ async function followIndexes() {
   const { signal } = indexReading
   while (!signal.aborted) {
     await whenVisible()
+    const [latest, problem] = await readNewRoute(`${tenantPath()}/indexes`, signal)
+      .then(found => [found, ''], error => [indexes, error.message])
+    if (signal.aborted)
+      return
     const before = chosenIndex()
-    try {
-      indexes = await readNewRoute(`${tenantPath()}/indexes`, signal)
-      indexError = ''
-    } catch (error) {
-      if (signal.aborted)
-        return
-      indexError = error.message
-    }
+    indexes = latest
+    indexError = problem
     showIndexes()
     if (!before)
       showLookup()
     if (!listed && chosenIndex()?.isReady && !before?.isReady)
       list()
-    await pause(indexError || indexes.some(index => !index.isReady) ? 3000 : 30_000)
+    await pause(problem ? 10_000 : indexes.some(index => !index.isReady) ? 3000 : 30_000)
   }
 }
 
@@ -69,7 +67,7 @@ function showLookup() {
 }
 
 function showIndexWarning() {
-  $('index-warning').hidden = !canWrite() || editor.value.hidden || !isIndexed(editor.key.value)
+  $('index-warning').hidden = !canWrite() || (editor.value.hidden && !isEdited()) || !isIndexed(editor.key.value)
 }
 
 const isIndexed = key => indexes?.some(({ prefix }) => key.startsWith(prefix))
@@ -80,7 +78,7 @@ async function readMatches(continuation, limit, signal) {
   return { keys: page.keys, next: page.continuation ?? null }
 }
 
-editor.key.oninput = showIndexWarning
+$('editor').oninput = showIndexWarning
 $('lookup').onsubmit = event => {
   event.preventDefault()
   const typed = [...$('lookup-fields').querySelectorAll('input')].map(field => field.value || null)

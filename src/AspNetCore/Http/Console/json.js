@@ -26,7 +26,11 @@ const escapeControls = text => text.replace(/[\p{Cc}\u202a-\u202e\u2066-\u2069]/
 /* Returns a token without needless escapes: .NET stores "ä" as "\u00E4". */
 const readable = token => token[0] === '"' ? escapeControls(JSON.stringify(JSON.parse(token))) : token
 
-const spaced = token => token === ':' || token === ',' ? `${token} ` : readable(token)
+/* Returns a token for a single line. A mark behind right-to-left text keeps it from changing places with the next token. */
+function spaced(token) {
+  const text = token === ':' || token === ',' ? `${token} ` : readable(token)
+  return /[\u0590-\u08ff\u200f\ufb1d-\ufefc]/.test(text) ? `${text}\u200e` : text
+}
 
 /* Returns the tokens of each property of an object; null for an array, and if a name is repeated. */
 function propertiesOf(tokens) {

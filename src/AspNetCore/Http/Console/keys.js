@@ -336,11 +336,11 @@ function openData({ tenant, prefix = '', key, keyBase64, index, equal = '', reve
   if (isOtherTenant || !isDataOpen)
     followIndexes()
   showIndexes()
-  showLookup()
   readTree(isOtherTenant || !isDataOpen)
   $('its-queues').href = addressOf('queues', { tenant })
   if (isOtherList) {
     countedKeys = 0
+    showLookup()
     clearKeys('')
     list()
   }

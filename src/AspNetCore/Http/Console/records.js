@@ -17,8 +17,9 @@ function describeTokens(tokens) {
 
 /* Returns a listed key with the cells for its value. The list does not keep the value, which can be long. */
 function toRow({ value, valueBase64, ...key }) {
+  // The key of a queue has an expiry that never comes.
   if (isCollection(key))
-    return { key, whole: ['', ''] }
+    return { key: key.kind === 'queue' ? { ...key, expiresAt: null } : key, whole: ['', ''] }
   if (valueBase64 !== undefined)
     return { key, whole: [`binary, ${size(atob(valueBase64).length)}`, 'note'] }
   if (!value)

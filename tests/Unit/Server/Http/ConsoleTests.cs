@@ -152,7 +152,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
         await using var node = await HttpNode.StartAsync();
         var failover = new FailoverDescription(
             new DateTimeOffset(2026, 1, 2, 23, 4, 5, TimeSpan.Zero), 3, 7, "raftkv-0", "raftkv-1", "connection", 0.535, 9.482, 2.037, 12.054);
-        var details = new LiveDetails([], false, [], false, [.. Enumerable.Repeat(failover, 20)], [], 0);
+        var details = new LiveDetails([], false, [], false, [.. Enumerable.Repeat(failover, 19), failover with { OldLeader = null }], [], 0);
         var summary = ClusterSummary.Of(Describe(), new ReadinessDescription("n1", true, null, []), details);
         var status = new LiveStatus(DateTimeOffset.UtcNow, "n1", summary, Describe(), ClusterLoad.Unknown, details);
         var page = await browser.OpenAsync(node.Address, ClusterJson.ToText(status));
@@ -163,6 +163,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
         await Expect(page.Locator("#failovers tbody tr")).ToHaveCountAsync(10);
         await page.GetByRole(AriaRole.Button, new() { Name = "Show all 20" }).ClickAsync();
         await Expect(page.Locator("#failovers tbody tr")).ToHaveCountAsync(20);
+        await Expect(page.Locator("#failovers td:nth-child(5)").Last).ToHaveTextAsync("raftkv-1");
         Assert.Empty(browser.Errors);
     }
 
