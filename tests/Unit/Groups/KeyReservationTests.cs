@@ -91,8 +91,8 @@ public sealed class KeyReservationTests : IDisposable
         Cover(keys).Write(encoded);
         var reader = new ByteReader(encoded.Span);
         var cover = KeyCover.Read(ref reader)!;
-        Assert.All(keys, key => Assert.True(cover.Contains(Bytes(key).Span) && cover.Overlaps(Cover(key))));
-        Assert.False(cover.Contains("m"u8) || cover.Overlaps(Cover("b-y")));
+        Assert.All(keys, key => Assert.True(cover.Overlaps(Bytes(key).Span, Bytes(key).Span) && cover.Overlaps(Cover(key))));
+        Assert.False(cover.Overlaps("b"u8, "y"u8) || cover.Overlaps(Cover("b-y")));
     }
 
     private static bool HasEnded(Operation operation) => operation.Status == OperationStatus.Completed;

@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Raft;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
@@ -23,10 +24,11 @@ internal sealed class KeyReservations(uint group, StateMachine machine, RaftCore
 
     private readonly Dictionary<uint, ReservationQueue> _queues = [];
 
-    // What Inspect has found: granted reservations whose reads the command changes, and the reservations that it ends.
+    // What Inspect has found: granted reservations that the command conflicts with, and the reservations that it ends.
     private readonly HashSet<Reservation> _affected = [];
     private readonly Dictionary<uint, ulong> _ended = [];
     private int _comparedKeys;
+    private bool _isVote;
 
     public bool HasAny => _queues.Count > 0;
 
@@ -59,7 +61,7 @@ internal sealed class KeyReservations(uint group, StateMachine machine, RaftCore
         queue.Add(reservation, time.Now);
     }
 
-    /// <summary>True if a command that came at <paramref name="since"/> changes reserved keys.</summary>
+    /// <summary>True if a command that came at <paramref name="since"/> conflicts with a reservation.</summary>
     /// <param name="isCommit">True if the command is the commit of a reservation. It must pass the writes that wait for it.</param>
     public bool MustWait(ReadOnlySpan<byte> command, long since, out bool isCommit)
     {
@@ -79,7 +81,7 @@ internal sealed class KeyReservations(uint group, StateMachine machine, RaftCore
         foreach (var reservation in _affected)
         {
             reservation.AwaitedIndex = index;
-            if (CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction)
+            if (_isVote)
                 reservation.AwaitedVotes.Add(new VoteId(group, CommandEnvelope.Session(command), CommandEnvelope.Sequence(command)));
         }
     }
@@ -147,42 +149,61 @@ internal sealed class KeyReservations(uint group, StateMachine machine, RaftCore
         _comparedKeys = 0;
         if (command.Length < CommandEnvelope.Size)
             return;
+        _isVote = CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction;
         if (!CommandBatches.TryRead(command, out var batches))
         {
-            Inspect(CommandEnvelope.Partition(command), CommandEnvelope.Kind(command), command[CommandEnvelope.Size..]);
+            if (_queues.TryGetValue(CommandEnvelope.Partition(command), out var only))
+                Inspect(only, CommandEnvelope.Kind(command), command[CommandEnvelope.Size..]);
             return;
         }
 
         while (batches.TryReadNext(out var partition, out var batch))
         {
-            if (!_queues.ContainsKey(partition))
+            if (!_queues.TryGetValue(partition, out var queue))
                 continue;
+            var parts = batch.Parts;
+            for (var i = 0u; _isVote && i < batch.ConditionCount && BatchCommand.TryReadCondition(ref parts, out _, out var key); i++)
+                Compare(queue, key, key, isWrite: false);
             foreach (var (kind, body) in batch)
-                Inspect(partition, kind, body);
+            {
+                if (kind == CommandKind.EndReservation && EndReservationCommand.TryRead(body, out var end))
+                    _ended[partition] = end.Id;
+                else
+                    Inspect(queue, kind, body);
+            }
+
+            if (_comparedKeys > MaxComparedKeys)
+                _affected.UnionWith(queue.Granted);
         }
     }
 
-    private void Inspect(uint partition, CommandKind kind, ReadOnlySpan<byte> body)
+    private void Inspect(ReservationQueue queue, CommandKind kind, ReadOnlySpan<byte> body)
     {
-        if (kind == CommandKind.EndReservation && EndReservationCommand.TryRead(body, out var end))
-            _ended[partition] = end.Id;
         // A lock can lie in a reserved range, and must not expire because of it.
-        if (_comparedKeys > MaxComparedKeys || kind.IsReadOnly() || kind.IsUrgent() || kind is CommandKind.RenewLock or CommandKind.RenewLocks
-            || !_queues.TryGetValue(partition, out var queue))
+        if (_comparedKeys > MaxComparedKeys || (kind.IsReadOnly() && !_isVote) || kind.IsUrgent()
+            || kind is CommandKind.RenewLock or CommandKind.RenewLocks)
             return;
-        foreach (var key in CommandTable.ReadKeys(kind, body))
+        if (kind == CommandKind.RangeRequire && RangeRequireCommand.TryRead(body, out var range))
         {
-            if (++_comparedKeys > MaxComparedKeys)
-            {
-                _affected.UnionWith(queue.Granted);
-                return;
-            }
+            Compare(queue, range.From, range.End.IsEmpty ? KeyCover.NoEnd.Span : range.End, isWrite: false);
+            return;
+        }
 
-            foreach (var reservation in queue.Granted)
-            {
-                if (reservation.Reads.Contains(key))
-                    _affected.Add(reservation);
-            }
+        foreach (var key in CommandTable.ReadKeys(kind, body))
+            Compare(queue, key, key, isWrite: !kind.IsReadOnly());
+        if (_comparedKeys > MaxComparedKeys)
+            _affected.UnionWith(queue.Granted);
+    }
+
+    /// <summary>A vote also holds the keys that it only reads, which would block the commit of a reservation that writes them.</summary>
+    private void Compare(ReservationQueue queue, ReadOnlySpan<byte> first, ReadOnlySpan<byte> last, bool isWrite)
+    {
+        if (++_comparedKeys > MaxComparedKeys)
+            return;
+        foreach (var reservation in queue.Granted)
+        {
+            if ((isWrite && reservation.Reads.Overlaps(first, last)) || (_isVote && reservation.Writes.Overlaps(first, last)))
+                _affected.Add(reservation);
         }
     }
 }

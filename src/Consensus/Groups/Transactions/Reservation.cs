@@ -13,11 +13,10 @@ internal sealed class Reservation
     private const int OwnBytes = 512;
 
     private readonly long _duration;
-    private readonly KeyCover _writes;
 
     public Reservation(Operation request, ReserveKeysCommand command, long now)
     {
-        (Request, Id, Reads, _writes) = (request, command.Id, command.Reads, command.Writes);
+        (Request, Id, Reads, Writes) = (request, command.Id, command.Reads, command.Writes);
         (BeganAt, _duration) = (now - (command.Age * 1_000_000L), command.Duration * 1_000_000L);
         (Deadline, Bytes) = (Math.Min(now + MaxWait, request.Deadline), OwnBytes + request.Command.Length);
     }
@@ -25,6 +24,8 @@ internal sealed class Reservation
     public ulong Id { get; }
 
     public KeyCover Reads { get; }
+
+    public KeyCover Writes { get; }
 
     public long BeganAt { get; }
 
@@ -42,10 +43,10 @@ internal sealed class Reservation
     /// <summary>Index of the last entry that may change the keys. The answer waits until it is applied.</summary>
     public ulong AwaitedIndex { get; set; }
 
-    /// <summary>Votes that change the keys. The answer waits until their transactions have ended.</summary>
+    /// <summary>Votes that hold the keys. The answer waits until their transactions have ended.</summary>
     public List<VoteId> AwaitedVotes { get; } = [];
 
-    public bool ConflictsWith(Reservation other) => Reads.Overlaps(other._writes) || other.Reads.Overlaps(_writes);
+    public bool ConflictsWith(Reservation other) => Reads.Overlaps(other.Writes) || other.Reads.Overlaps(Writes) || Writes.Overlaps(other.Writes);
 
     public void Grant(long now, ulong lastIndex) =>
         (GrantedAt, AwaitedIndex, Deadline) = (now, lastIndex, Math.Min(now + MaxWait, Request!.Deadline));

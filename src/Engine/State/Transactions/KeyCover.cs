@@ -20,8 +20,6 @@ public sealed class KeyCover
     /// <summary>The last key of an interval without an end.</summary>
     public static ReadOnlyMemory<byte> NoEnd { get; } = Enumerable.Repeat(byte.MaxValue, MaxKeyBytes).ToArray();
 
-    public bool IsEmpty => _intervals.Count == 0;
-
     /// <summary>Covers intervals in any order. If there are too many, the neighbours with the longest common prefixes are joined.</summary>
     public static KeyCover Of(IEnumerable<(ReadOnlyMemory<byte> First, ReadOnlyMemory<byte> Last)> intervals)
     {
@@ -69,13 +67,12 @@ public sealed class KeyCover
         }
     }
 
-    public bool Contains(ReadOnlySpan<byte> key)
+    public bool Overlaps(ReadOnlySpan<byte> first, ReadOnlySpan<byte> last)
     {
-        key = Shorten(key);
-        foreach (var (first, last) in _intervals)
+        foreach (var interval in _intervals)
         {
-            if (key.SequenceCompareTo(last) <= 0)
-                return key.SequenceCompareTo(first) >= 0;
+            if (Shorten(first).SequenceCompareTo(interval.Last) <= 0)
+                return Shorten(last).SequenceCompareTo(interval.First) >= 0;
         }
 
         return false;

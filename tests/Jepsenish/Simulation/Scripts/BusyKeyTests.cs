@@ -110,7 +110,7 @@ public sealed class BusyKeyTests(ITestOutputHelper output)
 
     private static string Next(string? number) => $"{int.Parse(number ?? "0", CultureInfo.InvariantCulture) + 1}";
 
-    /// <summary>The first run finds the keys. The second has them reserved, unless it was queued in a second group for too long.</summary>
+    /// <summary>The first run finds the keys. The second has them reserved, unless an earlier vote still holds one.</summary>
     private static async Task TransactAsync(Tenant tenant, Func<TenantTransaction, Task> action)
     {
         var runs = 0;
