@@ -3,6 +3,7 @@ using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Faults;
 using RaftKv.Tests.Jepsenish.Simulation.Order;
+using RaftKv.Tests.Jepsenish.Simulation.Ranges;
 using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation;
@@ -38,12 +39,12 @@ internal sealed class Simulation
             (WorkloadKinds.Pipelines, () => new PipelineWorkload()),
             (WorkloadKinds.Hashes, () => new HashWorkload(_cluster)), (WorkloadKinds.Collections, () => new CollectionWorkload(_cluster)),
             (WorkloadKinds.Queues, () => new WorkQueueWorkload(_cluster)), (WorkloadKinds.Rollbacks, () => new RollbackWorkload(_cluster, _faults)),
-            (WorkloadKinds.Order, () => new OrderWorkload(_cluster)),
+            (WorkloadKinds.Order, () => new OrderWorkload(_cluster)), (WorkloadKinds.Ranges, () => new RangeWorkload(_cluster)),
         ];
         _workloads = [.. all.Where(w => options.Workloads.HasFlag(w.Kind)).Select(w => w.Make())];
     }
 
-    private bool HasRestores => _workloads.Any(w => w is RestoreWorkload or RollbackWorkload);
+    private bool HasRestores => _workloads.Any(w => w is RestoreWorkload or RollbackWorkload or RangeWorkload);
 
     /// <summary>Runs to the end or to the first violation.</summary>
     /// <param name="options">Options of the run.</param>

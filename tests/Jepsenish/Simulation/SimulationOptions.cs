@@ -464,6 +464,27 @@ internal sealed record SimulationOptions
         return options with { Workloads = WorkloadKinds.Pipelines, Faults = WithFramesInOrder(options.Faults) };
     }
 
+    /// <summary>
+    /// Returns a run with transactions on ranges. Every fifth seed has the nodes and faults of a general run. The others have those of the short
+    /// scenario for the order of writes, in which far more transactions meet.
+    /// </summary>
+    public static SimulationOptions DrawRanges(ulong seed)
+    {
+        var random = Randomness.Fork(seed, "ranges");
+        var options = Order.OrderScenario.Draw(seed);
+        options = seed % 5 == 0 && Draw(seed) is { HasLongStops: false } general
+            ? WithRollbacks(WithLargeMessages(general), random)
+            : options with { IsOrderScenario = false, Faults = [.. options.Faults.Select(fault => fault with { At = fault.At + Second })] };
+        return options with
+        {
+            Workloads = WorkloadKinds.Ranges | (random.Chance(400) ? WorkloadKinds.Remote : 0),
+            Clients = random.Between(3, 6),
+            ThinkTime = random.Pick([10, 40]) * Millisecond,
+            MovesPartitions = true,
+            Faults = WithFramesInOrder(options.Faults),
+        };
+    }
+
     /// <summary>Forwarded writes keep their order only if a connection delivers its frames in order, as ITransport promises.</summary>
     private static PlannedFault[] WithFramesInOrder(IReadOnlyList<PlannedFault> faults) =>
         [.. faults.Select(f => f.Kind == FaultKind.LossyNetwork ? f with { Kind = FaultKind.CorruptingNetwork } : f)];

@@ -94,7 +94,7 @@ internal sealed class Rebalancer(Cluster cluster)
         {
             await SleepAsync(_random.Time(Millisecond, 400 * Millisecond));
             // Only this class's tenants leave a group before it is removed, not restored ones.
-            if (_random.Chance(50) && !cluster.Options.Workloads.HasFlag(WorkloadKinds.Restores))
+            if (_random.Chance(50) && (cluster.Options.Workloads & (WorkloadKinds.Restores | WorkloadKinds.Ranges)) == 0)
                 await ChangeGroupsAsync();
             else
                 await ChangeAsync((uint)_random.Between(1, cluster.Options.Groups));

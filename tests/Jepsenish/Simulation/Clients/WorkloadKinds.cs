@@ -57,6 +57,9 @@ internal enum WorkloadKinds
     /// <summary>Most clients of the other workloads are .NET clients without data. Needs partitions that move.</summary>
     Remote = 65536,
 
+    /// <summary>Transactions that read ranges and then write, while their tenant is split, moved and rolled back.</summary>
+    Ranges = 131072,
+
     /// <summary>The workloads that share most runs. The others are chosen separately.</summary>
     All = Registers | Bank | Lists | Expiry | Locks,
 }
