@@ -69,6 +69,7 @@ public sealed partial class BuildRuleTests : IDisposable
     /// <summary>"dotnet watch" ignores the files that any of an application's projects excludes.</summary>
     [Theory]
     [InlineData("src/Hosting", "*/**/raftkv-data/**")]
+    [InlineData("samples/Bookings", "*-data/**")]
     [InlineData("samples/Counter", "*-data/**")]
     [InlineData("samples/Shop", "*-data/**")]
     public async Task Dotnet_watch_is_told_to_ignore_the_data(string project, string pattern)

@@ -31,11 +31,11 @@ internal sealed class ShopInstance(string name, string directory) : IDisposable
     public string LastLines => $"{name}:\n{string.Join('\n', Process.Errors.TakeLast(25))}";
 
     /// <summary>Copies the program, with the server's libraries. The gate has compiled those ahead, which shortens each start.</summary>
-    public static void Install(string directory)
+    public static void Install(string directory, string project = "RaftKv.Samples.Shop")
     {
         var own = new DirectoryInfo(AppContext.BaseDirectory);
         var server = Path.GetDirectoryName(RealCluster.BuiltServer())!;
-        foreach (var file in Directory.GetFiles(Path.Combine(own.Parent!.Parent!.FullName, "RaftKv.Samples.Shop", own.Name)))
+        foreach (var file in Directory.GetFiles(Path.Combine(own.Parent!.Parent!.FullName, project, own.Name)))
         {
             var name = Path.GetFileName(file);
             File.Copy(File.Exists(Path.Combine(server, name)) ? Path.Combine(server, name) : file, Path.Combine(directory, name));

@@ -1,0 +1,43 @@
+using RaftKv.Hosting;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Samples.Bookings;
+
+// A service in which the members of each customer book rooms. README.md is the tour.
+var builder = WebApplication.CreateSlimBuilder(args);
+builder.Logging.AddSimpleConsole(o => o.SingleLine = true).AddFilter("Microsoft.AspNetCore", LogLevel.Warning);
+builder.Services.ConfigureHttpJsonOptions(o => o.SerializerOptions.TypeInfoResolverChain.Add(BookingsJson.Default));
+builder.Services.AddProblemDetails().AddExceptionHandler<FailureResponses>().AddHttpContextAccessor();
+builder.Configuration["RaftKv:DataDirectory"] ??= "raftkv-data";
+builder.Services.AddRaftKv(builder.Configuration.GetSection("RaftKv"));
+
+// The sample has no sign-in. A real service takes the customer from the authenticated user, and never from the path.
+builder.Services.AddTenantResolver(services => (string?)services.GetRequiredService<IHttpContextAccessor>().HttpContext?.GetRouteValue("customer"));
+builder.Services.AddScoped(services => new Office(services.GetRequiredService<CurrentTenant>().Tenant));
+builder.Services.AddRaftKvWorkers(Office.ReminderQueue, BookingsJson.Default.Booking,
+    (message, services, stop) => services.GetRequiredService<Office>().RemindAsync(message.Value, stop));
+
+var app = builder.Build();
+app.UseExceptionHandler();
+
+app.MapPut("/{customer}", async (string customer, TenantDirectory tenants) =>
+{
+    try
+    {
+        await tenants.CreateAsync(customer, new TenantSettings { MaxBytes = 100_000_000, MaxKeys = 1_000_000, MaxElements = 1_000_000 });
+    }
+    catch (TenantExistsException)
+    {
+        // An earlier request may have ended before it had added the indexes.
+    }
+
+    await new Office(tenants.Open(customer)).AddIndexesAsync();
+    return Results.NoContent();
+});
+
+app.MapPut("/{customer}/members/{id}", (string id, Member member, Office office) => office.PutMemberAsync(id, member));
+app.MapGet("/{customer}/members", (string? after, Office office) => office.ListMembersAsync(after));
+app.MapGet("/{customer}/emails/{email}", (string email, Office office) => office.FindMemberAsync(email));
+app.MapGet("/{customer}/members/{id}/bookings", (string id, string? after, Office office) => office.ListBookingsAsync(id, after));
+app.MapPut("/{customer}/bookings/{id}", (string id, Booking booking, Office office) => office.BookAsync(id, booking));
+app.MapDelete("/{customer}/bookings/{id}", (string id, Office office) => office.CancelAsync(id));
+app.Run();

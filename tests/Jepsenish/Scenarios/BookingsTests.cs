@@ -1,0 +1,261 @@
+using System.Collections.Concurrent;
+using System.Net;
+using System.Runtime.Versioning;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Indexes;
+using RaftKv.Tests.Harness;
+using RaftKv.Tests.Jepsenish.Nemesis;
+using Xunit;
+using Xunit.Abstractions;
+
+namespace RaftKv.Tests.Jepsenish.Scenarios;
+
+/// <summary>Three processes of <c>samples/Bookings</c>. It is one test because the starts of the processes take most of its time.</summary>
+[Collection(RealProcesses.Name)]
+[Trait(Tier.Name, Tier.Gate)]
+[SupportedOSPlatform("linux")]
+public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
+{
+    private const int Callers = 6, Partitions = 4, Imported = 2000;
+
+    private static readonly DateTimeOffset Noon = new(2100, 1, 1, 12, 0, 0, TimeSpan.Zero);
+
+    private readonly BookingsCluster _cluster = new();
+    private readonly ConcurrentDictionary<string, Booking> _acknowledged = [];
+    private readonly ConcurrentQueue<string> _uncertain = [];
+    private int _requests, _refused;
+    private volatile bool _isOver;
+
+    private Tenant Acme => _cluster.Client.Tenants.Open("acme");
+
+    private RecordSet<Booking> Bookings => Acme.Records("booking/", TypeOf<Booking>());
+
+    [Fact]
+    public async Task No_booking_overlaps_or_is_lost_and_each_index_equals_its_records_after_kills_a_split_and_a_build()
+    {
+        await MembersHaveUniqueAddressesAsync();
+        await BookingsAreCheckedAndRemindedAsync();
+        await ImportAsync();
+
+        await Task.WhenAll([CauseFaultsAsync(), .. Enumerable.Range(0, Callers).Select(CallAsync)]);
+        output.WriteLine($"{_requests} requests, {_refused} refused, {_acknowledged.Count - Imported} kept, {_uncertain.Count} uncertain");
+        Assert.NotEqual(0, _refused);
+
+        var bookings = await ReadRecordsAsync<Booking>("booking/");
+        Assert.Empty(_acknowledged.Select(pair => new Item<Booking>(pair.Key, pair.Value)).Except(bookings));
+        Assert.Empty(bookings.Select(b => b.Id).Except(_acknowledged.Keys).Except(_uncertain));
+        foreach (var room in bookings.OrderBy(b => b.Value.Start).GroupBy(b => b.Value.Room))
+            Assert.DoesNotContain(room.Zip(room.Skip(1)), pair => pair.First.Value.End > pair.Second.Value.Start);
+        var reminders = await Acme.Queue("reminders").PeekAsync().Select(message => message.EnqueueId!).ToListAsync();
+        Assert.Equal(bookings.Where(b => b.Value.Room != "imported").Select(b => b.Id), reminders.Order(StringComparer.Ordinal));
+
+        await AssertIndexesAsync("booking/", bookings,
+            ("room", b => $"{b.Room} {b.End:u}"), ("member", b => $"{b.Member} {b.Start:u}"), ("start", b => $"{b.Start:u}"));
+        var members = await ReadRecordsAsync<Member>("member/");
+        Assert.Distinct(members.Select(m => m.Value.Email));
+        await AssertIndexesAsync("member/", members, ("email", m => m.Email));
+
+        Assert.Equal(members, await ReadPagesAsync<Member>("acme/members"));
+        Assert.Equal(
+            bookings.Where(b => b.Value.Member == "m0").OrderBy(b => b.Value.Start).Reverse(),
+            await ReadPagesAsync<Booking>("acme/members/m0/bookings"));
+    }
+
+    public void Dispose() => _cluster.Dispose();
+
+    private static JsonTypeInfo<T> TypeOf<T>() => (JsonTypeInfo<T>)JsonSerializerOptions.Web.GetTypeInfo(typeof(T));
+
+    private static T Parse<T>(string json) => JsonSerializer.Deserialize(json, TypeOf<T>())!;
+
+    private static Booking At(string room, string member, int from, int to) => new(room, member, Noon.AddHours(from), Noon.AddHours(to));
+
+    private async Task MembersHaveUniqueAddressesAsync()
+    {
+        var ada = new Member("Ada", "ada@example.com");
+        await PutAsync("tour/members/ada", ada, HttpStatusCode.NotFound);
+        foreach (var customer in new[] { "tour", "acme", "tour" })
+        {
+            await PutAsync(customer, null);
+            await PutAsync($"{customer}/members/ada", ada);
+        }
+
+        await PutAsync("no!name", null, HttpStatusCode.BadRequest);
+        await PutAsync("default", null, HttpStatusCode.BadRequest);
+        await PutAsync("tour/members/bob", new Member("Bob", "ADA@example.com"), HttpStatusCode.Conflict);
+        foreach (var bad in new object[] { "text", new { Name = "Bob" }, new Member("Bob", "bob"), new Member("", "bob@example.com") })
+            await PutAsync("tour/members/bob", bad, HttpStatusCode.BadRequest);
+        Assert.Equal(new("ada", ada), Parse<Item<Member>>(await GetAsync("tour/emails/Ada@Example.com")));
+        await GetAsync("tour/emails/bob@example.com", HttpStatusCode.NotFound);
+        await GetAsync("tour/members?after=nonsense", HttpStatusCode.BadRequest);
+    }
+
+    private async Task BookingsAreCheckedAndRemindedAsync()
+    {
+        await PutAsync("tour/bookings/1", At("blue", "ada", 0, 8));
+        await PutAsync("tour/bookings/1", At("blue", "ada", 0, 8));
+        await PutAsync("tour/bookings/1", At("red", "ada", 0, 8), HttpStatusCode.Conflict);
+        foreach (var (from, to) in new[] { (-1, 1), (3, 4), (7, 9) })
+            await PutAsync("tour/bookings/2", At("blue", "ada", from, to), HttpStatusCode.Conflict);
+        foreach (var bad in new[] { At("", "ada", 0, 1), At("red", "bob", 0, 1), At("red", "ada", 1, 1), At("red", "ada", 0, 9) })
+            await PutAsync("tour/bookings/2", bad, HttpStatusCode.BadRequest);
+        await PutAsync("tour/bookings/2", At("blue", "ada", -1, 0));
+        await PutAsync("tour/bookings/3", At("blue", "ada", 8, 9));
+        Assert.Equal(HttpStatusCode.NotFound, (await _cluster.SendAsync(HttpMethod.Delete, "acme/bookings/1")).Status);
+        await GetAsync("tour/members/ada/bookings?after=nonsense", HttpStatusCode.BadRequest);
+
+        await PutAsync("tour/bookings/4", new Booking("green", "ada", Noon.AddYears(-100), Noon.AddYears(-100).AddHours(1)));
+        await _cluster.UntilAsync("the reminder is sent", () =>
+            Task.FromResult(_cluster.Lines.Any(line => line.Contains("Mail to ada@example.com: the room green", StringComparison.Ordinal))));
+    }
+
+    /// <summary>Stores enough bookings for a build of many steps. Their ids lie between those of the callers.</summary>
+    private async Task ImportAsync()
+    {
+        for (var i = 0; i < Callers; i++)
+            await PutAsync($"acme/members/m{i}", new Member("Member", $"{i}@example.com"));
+        using var batch = Acme.CreateBatch();
+        for (var i = 0; i < Imported; i++)
+            batch.Put($"booking/{i}i", JsonSerializer.Serialize(_acknowledged[$"{i}i"] = At("imported", "m0", i, i + 1), TypeOf<Booking>()));
+        await Bookings.DropIndexAsync("room");
+        await Bookings.DropIndexAsync("member");
+        await Acme.BatchAsync(batch);
+        await PutAsync("acme", null);
+    }
+
+    /// <summary>Competes with the other callers for a few hours of two rooms and for a few addresses, and cancels some bookings.</summary>
+    private async Task CallAsync(int caller)
+    {
+        for (var random = new Random(caller); !_isOver; await RealTime.Pass(TimeSpan.FromMilliseconds(20)))
+        {
+            var number = Interlocked.Increment(ref _requests);
+            var (id, from) = ($"{number}", (number / Callers * 4) + random.Next(3));
+            var wanted = At($"room{random.Next(2)}", $"m{caller}", from, from + 1 + random.Next(3));
+            var answer = await _cluster.SendAsync(HttpMethod.Put, $"acme/bookings/{id}", wanted);
+            Assert.True(answer.Status is HttpStatusCode.NoContent or HttpStatusCode.Conflict, $"{answer}");
+            if (answer.Status == HttpStatusCode.Conflict)
+            {
+                Interlocked.Increment(ref _refused);
+                if (answer.IsRepeated)
+                    _uncertain.Enqueue(id);
+                var member = new Member("Member", $"{random.Next(Callers + 2)}@example.com");
+                answer = await _cluster.SendAsync(HttpMethod.Put, $"acme/members/m{caller}", member);
+                Assert.True(answer.Status is HttpStatusCode.NoContent or HttpStatusCode.Conflict, $"{answer}");
+            }
+            else if (!answer.IsRepeated && random.Next(4) == 0)
+            {
+                answer = await _cluster.SendAsync(HttpMethod.Delete, $"acme/bookings/{id}");
+                Assert.True(answer is { Status: HttpStatusCode.NoContent } or { Status: HttpStatusCode.NotFound, IsRepeated: true }, $"{answer}");
+            }
+            else
+            {
+                _acknowledged[id] = wanted;
+            }
+        }
+    }
+
+    private async Task CauseFaultsAsync()
+    {
+        try
+        {
+            await AwaitBookingsAsync();
+            await KillBuilderAsync();
+
+            // The sample's code does not know the index "start".
+            await _cluster.Client.Tenants.AlterAsync("acme", settings => settings with { Partitions = Partitions });
+            var builds = Task.WhenAll(PutAsync("acme", null), AddStartIndexAsync());
+            await _cluster.KillAndStartAsync(1);
+            await builds;
+            await _cluster.UntilAsync("the split has ended", async () =>
+                (await _cluster.Client.Tenants.DescribeAsync("acme")).Groups.Count == Partitions);
+            await AwaitBookingsAsync();
+            await _cluster.KillAndStartAsync(0, 1, 2);
+            await AwaitBookingsAsync();
+        }
+        finally
+        {
+            _isOver = true;
+        }
+    }
+
+    private Task AddStartIndexAsync() => _cluster.UntilAsync("the new index is ready", async () =>
+    {
+        try
+        {
+            await Bookings.AddIndexAsync("start", [nameof(Booking.Start)]);
+            return true;
+        }
+        catch (RaftKvException e) when (e is OutcomeUnknownException or UnavailableException)
+        {
+            return false;
+        }
+    });
+
+    /// <summary>Kills the instance that builds an index. Repeats that until the index is left half-built.</summary>
+    private Task KillBuilderAsync() => _cluster.UntilAsync("a kill has interrupted a build", async () =>
+    {
+        await Bookings.DropIndexAsync("member");
+        var build = _cluster.TrySendAsync(0, HttpMethod.Put, "acme");
+        while (!await IsHalfBuiltAsync())
+        {
+            if (build.IsCompleted)
+                return false;
+        }
+
+        await _cluster.KillAndStartAsync(0);
+        await build;
+        await _cluster.UntilAsync("the instance is back", async () => await _cluster.TrySendAsync(0, HttpMethod.Get, "acme/members") is not null);
+        return await IsHalfBuiltAsync();
+    });
+
+    private async Task<bool> IsHalfBuiltAsync() => (await Bookings.ListIndexesAsync()).Any(index => index is { IsReady: false, IndexedRecords: > 0 });
+
+    private Task AwaitBookingsAsync()
+    {
+        var goal = _acknowledged.Count + 30;
+        return _cluster.UntilAsync("the callers have booked", () => Task.FromResult(_acknowledged.Count >= goal));
+    }
+
+    /// <summary>Compares each index with the sorted records. A read skips stale entries, so the stored keys are counted too.</summary>
+    private async Task AssertIndexesAsync<T>(string prefix, List<Item<T>> records, params (string Name, Func<T, string> Order)[] indexes)
+    {
+        foreach (var (name, order) in indexes)
+        {
+            var found = Acme.Records(prefix, TypeOf<T>()).ScanAsync(name, IndexRange.All).Select(record => new Item<T>(record.Key, record.Value));
+            Assert.Equal(records.OrderBy(record => order(record.Value), StringComparer.Ordinal), await found.ToListAsync());
+        }
+
+        // Each index has one more key, with the state of its build.
+        Assert.Equal(indexes.Length * (records.Count + 1), await Acme.ScanAsync($"~index/{prefix}").CountAsync());
+    }
+
+    private async Task<List<Item<T>>> ReadRecordsAsync<T>(string prefix) =>
+        await Acme.ScanAsync(prefix).Select(key => new Item<T>(key.Name[prefix.Length..], Parse<T>(key.Entry.Text))).ToListAsync();
+
+    private async Task<List<Item<T>>> ReadPagesAsync<T>(string path, string query = "")
+    {
+        var page = Parse<Page<T>>(await GetAsync(path + query));
+        return page.Next is null ? page.Items : [.. page.Items, .. await ReadPagesAsync<T>(path, $"?after={page.Next}")];
+    }
+
+    private Task<string> GetAsync(string path, HttpStatusCode status = HttpStatusCode.OK) => ExpectAsync(HttpMethod.Get, path, null, status);
+
+    private Task<string> PutAsync(string path, object? body, HttpStatusCode status = HttpStatusCode.NoContent) =>
+        ExpectAsync(HttpMethod.Put, path, body, status);
+
+    private async Task<string> ExpectAsync(HttpMethod method, string path, object? body, HttpStatusCode status)
+    {
+        var answer = await _cluster.SendAsync(method, path, body);
+        Assert.True(answer.Status == status, $"{method} {path} {body}: {answer}, not {status}");
+        return answer.Body;
+    }
+
+    private sealed record Member(string Name, string Email);
+
+    private sealed record Booking(string Room, string Member, DateTimeOffset Start, DateTimeOffset End);
+
+    private sealed record Item<T>(string Id, T Value);
+
+    private sealed record Page<T>(List<Item<T>> Items, string? Next);
+}
