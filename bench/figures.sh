@@ -20,6 +20,7 @@ part_engines() {
         --keys 100000 1000000 10000000 --rounds 3 3 1 --random-rounds 1 0 0 --seconds 0.5 --warm-up 3
 }
 
+part_records() { bench records "$out/engine/engine"; }
 part_peers() { bench peers --server "$server" --rounds 3 --seconds 1.5; }
 part_collections() { bench peers --server "$server" --collections --only raftkv,redis; }
 part_delay() { bench delay --server "$server" --delays 2/5,2/20,30/5,30/20,150/20; }
@@ -59,7 +60,7 @@ part_curves() {
         "${curve[@]}" size --values 4096 65536
 }
 
-[ $# -gt 0 ] || set -- build engines peers collections queue shards failover elements memory restart neighbour client customers pipeline \
+[ $# -gt 0 ] || set -- build engines records peers collections queue shards failover elements memory restart neighbour client customers pipeline \
     transactions watch start backup protection curves delay
 for part; do declare -F "part_$part" >/dev/null || { echo "there is no part $part" >&2; exit 2; }; done
 mkdir -p "$out"

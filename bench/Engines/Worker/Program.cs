@@ -2,10 +2,13 @@
 using System.Diagnostics;
 using System.Globalization;
 using RaftKv.Bench.Engines.Worker;
+using RaftKv.Bench.Engines.Worker.Indexed;
 
+if (args is ["records", _, _, _, _])
+    return RecordWorkloads.Serve(args[1], args[2], int.Parse(args[3], CultureInfo.InvariantCulture), args[4]);
 if (args is not [var name, var directory, var count, var port])
 {
-    Console.Error.WriteLine("\"bench engines\" starts this program: see bench/README.md");
+    Console.Error.WriteLine("\"bench engines\" and \"bench records\" start this program: see bench/README.md");
     return 2;
 }
 

@@ -12,13 +12,19 @@ internal sealed class RaftKvEngine : IEngine
 
     public RaftKvEngine(string directory, string port)
     {
-        var options = new RaftKvOptions { NodeName = "n1", DataDirectory = directory, Members = [new("n1", $"127.0.0.1:{port}")] };
-        _node = RaftKvNode.StartAsync(options).GetAwaiter().GetResult();
-        _node.FirstReady.Wait();
+        _node = Start(directory, port);
         _tenant = _node.DefaultTenant;
     }
 
     public bool IsBlocking => false;
+
+    public static RaftKvNode Start(string directory, string port)
+    {
+        var options = new RaftKvOptions { NodeName = "n1", DataDirectory = directory, Members = [new("n1", $"127.0.0.1:{port}")] };
+        var node = RaftKvNode.StartAsync(options).GetAwaiter().GetResult();
+        node.FirstReady.Wait();
+        return node;
+    }
 
     public async ValueTask<ReadOnlyMemory<byte>> GetAsync(byte[] key) => (await _tenant.GetAsync(key))?.Value ?? default;
 

@@ -5,14 +5,13 @@ namespace RaftKv.Bench.Engines.Worker;
 /// <summary>SQLite with one connection and prepared statements. bench/README.md explains the settings.</summary>
 internal sealed class SqliteEngine : IEngine
 {
-    private const string Setup = """
+    private const string Settings = """
         PRAGMA page_size = 8192;
         PRAGMA locking_mode = EXCLUSIVE;
         PRAGMA journal_mode = WAL;
         PRAGMA synchronous = FULL;
         PRAGMA mmap_size = 68719476736;
         PRAGMA cache_size = -262144;
-        CREATE TABLE IF NOT EXISTS records (key BLOB PRIMARY KEY, value BLOB) WITHOUT ROWID;
         """;
 
     private readonly Lock _writer = new();
@@ -21,13 +20,20 @@ internal sealed class SqliteEngine : IEngine
 
     public SqliteEngine(string directory)
     {
-        _connection = new(new SqliteConnectionStringBuilder { DataSource = Path.Combine(directory, "data.db"), Pooling = false }.ToString());
-        _connection.Open();
-        using var setup = CreateCommand(Setup);
-        setup.ExecuteNonQuery();
+        _connection = Open(directory, "CREATE TABLE IF NOT EXISTS records (key BLOB PRIMARY KEY, value BLOB) WITHOUT ROWID");
         _get = CreateCommand("SELECT value FROM records WHERE key = $key", "$key");
         _scan = CreateCommand("SELECT key, value FROM records WHERE key >= $key ORDER BY key", "$key");
         _put = CreateCommand("INSERT OR REPLACE INTO records VALUES ($key, $value)", "$key", "$value");
+    }
+
+    public static SqliteConnection Open(string directory, string schema)
+    {
+        var source = new SqliteConnectionStringBuilder { DataSource = Path.Combine(directory, "data.db"), Pooling = false };
+        var connection = new SqliteConnection(source.ToString());
+        connection.Open();
+        using var setup = new SqliteCommand(Settings + schema, connection);
+        setup.ExecuteNonQuery();
+        return connection;
     }
 
     public ValueTask<ReadOnlyMemory<byte>> GetAsync(byte[] key) => new(Read(key));

@@ -1,5 +1,3 @@
-using System.Diagnostics;
-
 namespace RaftKv.Bench.Engines.Worker;
 
 /// <summary>Runs the workloads on an engine, and checks each answer.</summary>
@@ -39,31 +37,7 @@ internal sealed class Workloads(IEngine engine, int keys)
             await engine.LoadAsync(batch);
     });
 
-    /// <summary>Returns calls a second. Each caller makes at least one call, and the time runs until the last call has ended.</summary>
-    private double Repeat(TimeSpan duration, Func<ValueTask> call, int callers = 1)
-    {
-        var isOver = duration == TimeSpan.Zero;
-        var options = engine.IsBlocking ? TaskCreationOptions.LongRunning : TaskCreationOptions.None;
-        using var threads = new Barrier(engine.IsBlocking ? callers + 1 : 1);
-        var loops = Task.WhenAll(Enumerable.Range(0, callers).Select(_ => Task.Factory.StartNew(LoopAsync, options).Unwrap()));
-        threads.SignalAndWait();
-        Thread.Sleep(duration);
-        Volatile.Write(ref isOver, true);
-        var results = loops.GetAwaiter().GetResult();
-        var time = Stopwatch.GetElapsedTime(results.Min(loop => loop.Began), results.Max(loop => loop.Ended));
-        return results.Sum(loop => loop.Calls) / time.TotalSeconds;
-
-        async Task<(long Calls, long Began, long Ended)> LoopAsync()
-        {
-            // The creation of threads is not measured.
-            if (engine.IsBlocking)
-                threads.SignalAndWait();
-            var (calls, began) = (0L, Stopwatch.GetTimestamp());
-            for (; calls == 0 || !Volatile.Read(ref isOver); calls++)
-                await call();
-            return (calls, began, Stopwatch.GetTimestamp());
-        }
-    }
+    private double Repeat(TimeSpan duration, Func<ValueTask> call, int callers = 1) => CallRate.Measure(duration, call, callers, engine.IsBlocking);
 
     private async ValueTask GetAsync(long id) => Records.Check(id, (await engine.GetAsync(Records.Key(id))).Span);
 
