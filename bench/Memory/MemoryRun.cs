@@ -78,6 +78,9 @@ internal sealed class MemoryRun(string program, string directory, long? containe
         Report(node, $"{writes} writes");
         Console.WriteLine($"{"data directory",-22} {sizes[^1].All >> 20} MiB, peak {sizes.Max(s => s.All) >> 20} MiB; "
             + $"its log {sizes[^1].Log >> 20} MiB, peak {sizes.Max(s => s.Log) >> 20} MiB");
+        await Task.Delay(TimeSpan.FromSeconds(5), cancellation);
+        Console.WriteLine($"{"five seconds later",-22} {await MeasureDiskAsync(data) >> 20} MiB; "
+            + $"its log {await MeasureDiskAsync(Path.Combine(data, "wal")) >> 20} MiB");
     }
 
     /// <summary>Returns the allocated bytes: the store's files have holes. A file that vanishes meanwhile is no error.</summary>
