@@ -507,7 +507,7 @@ public sealed class RaftKvOptions
     [Setting(
         "Directory that gets a backup of the whole cluster after each interval",
         Key = "archive", Placeholder = "DIR", Default = "none", HasVariable = false)]
-    public string? ArchiveDirectory { get; set => field = value is null ? null : HomePath.Resolve(value, nameof(ArchiveDirectory)); }
+    public string? ArchiveDirectory { get; set => field = value is null ? null : BackupUrl.Resolve(value, nameof(ArchiveDirectory)); }
 
     /// <summary>Time between two backups of the archive. Defaults to 1 min. Allowed: 1 s to 7 days.</summary>
     [Setting("Time between two backups of the archive", Key = "archiveInterval", Minimum = 1, Maximum = 7 * 86_400, Unit = SettingUnit.Seconds)]
@@ -535,7 +535,7 @@ public sealed class RaftKvOptions
     /// restored. The option does nothing in a cluster that has been restored or has data. Set it on all nodes. See docs/guide/backup.md.
     /// </remarks>
     [Setting("Backup, directory or archive that a new cluster restores before its nodes serve", Placeholder = "DIR", HasVariable = false)]
-    public string? RestoreFrom { get; set => field = value is null ? null : HomePath.Resolve(value, nameof(RestoreFrom)); }
+    public string? RestoreFrom { get; set => field = value is null ? null : BackupUrl.Resolve(value, nameof(RestoreFrom)); }
 
     /// <summary>A new cluster restores the last restore point up to this time. Defaults to the newest one.</summary>
     [Setting("A new cluster restores the last restore point up to this time", Placeholder = "TIME", Default = "the newest one", HasVariable = false)]
@@ -544,6 +544,12 @@ public sealed class RaftKvOptions
     /// <summary>Cluster whose backup a new cluster restores, if the directory has those of several. Defaults to none.</summary>
     [Setting("Cluster whose backup a new cluster restores, if the directory has those of several", Placeholder = "ID", HasVariable = false)]
     public string? RestoreFromCluster { get; set; }
+
+    /// <summary>
+    /// Object stores whose URLs work in <see cref="ArchiveDirectory"/>, in <see cref="RestoreFrom"/>, and in the node's backups and restores.
+    /// Defaults to none. See docs/guide/object-storage.md.
+    /// </summary>
+    public IList<BackupStore> BackupStores { get; internal set; } = [];
 
     /// <summary>
     /// Commands of the application, for <see cref="Tenant.ExecuteAsync(string, IReadOnlyList{string}, string, RequestOptions, CancellationToken)"/>.
@@ -611,6 +617,7 @@ public sealed class RaftKvOptions
     {
         var copy = (RaftKvOptions)MemberwiseClone();
         copy.Members = [.. Members];
+        copy.BackupStores = [.. BackupStores];
         copy.Commands = Commands.Copy();
         if (HasNoAddress && Join is null)
             copy.NodeName = NameAlone;
@@ -639,6 +646,8 @@ public sealed class RaftKvOptions
         Check(RestoreFrom is null || !string.IsNullOrWhiteSpace(RestoreFrom), nameof(RestoreFrom), RestoreFrom, "the path of backups");
         Check(RestoreAt is null || RestoreFrom is not null, nameof(RestoreAt), RestoreAt, "a time only with RestoreFrom");
         Check(RestoreFromCluster is null || RestoreFrom is not null, nameof(RestoreFromCluster), RestoreFromCluster, "an id only with RestoreFrom");
+        BackupStore.Require(BackupStores, ArchiveDirectory, nameof(ArchiveDirectory));
+        BackupStore.Require(BackupStores, RestoreFrom, nameof(RestoreFrom));
         RefuseSecretAsPath(ClusterSecretFile, nameof(ClusterSecretFile));
         RefuseSecretAsPath(KeyFile, nameof(KeyFile));
         RefuseSecretAsPath(PeerKeyFile, nameof(PeerKeyFile));

@@ -1,5 +1,4 @@
 using Microsoft.Extensions.Logging;
-using RaftKv.Engine.Io;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Settings;
@@ -13,7 +12,7 @@ namespace RaftKv.Hosting;
 /// Invariant: a cluster is restored at most once, and never after it was seen with data (<c>InitialRestoreTests</c>).
 /// </summary>
 internal sealed partial class InitialRestore(
-    TenantParts tenants, NodeBackups backups, RaftKvOptions node, IFileSystem files, string path, ILogger logger) : IProgress<RestoreProgress>
+    TenantParts tenants, NodeBackups backups, RaftKvOptions node, string path, ILogger logger) : IProgress<RestoreProgress>
 {
     /// <summary>Maximum number of attempts that the cluster refuses or ends, for example because another node was first.</summary>
     private const int MaxAttempts = 5;
@@ -103,7 +102,7 @@ internal sealed partial class InitialRestore(
 
     private async Task<ChosenBackup> ChooseAsync(CancellationToken cancellationToken)
     {
-        var directory = await BackupDirectory.OpenAsync(files, path, cancellationToken).ConfigureAwait(false);
+        var directory = await BackupDirectory.OpenAsync(backups.Places.ForReading(path), cancellationToken).ConfigureAwait(false);
         // A node without the option can have archived the new, empty cluster in the same directory.
         var own = await backups.OpenAsync(cancellationToken).ConfigureAwait(false);
         var choice = new BackupChoice(

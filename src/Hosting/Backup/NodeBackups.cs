@@ -21,6 +21,9 @@ internal sealed class NodeBackups(
     public IClusterCuts Cuts =>
         new ClusterCuts(link.Node.Runtime, link.Node.Directory.Identity.Number, () => link.Node.Runtime.Groups, link.Level);
 
+    /// <summary>Opens directories, and URLs of the node's stores.</summary>
+    public BackupPlaces Places => new(files, node.BackupStores) { Memory = link.FindNode()?.Runtime.Memory, SpoolDirectory = node.DataDirectory };
+
     /// <summary>Reads the key that encrypts backups. Call it when the node starts.</summary>
     public void ReadMasterKey() => _master = node.ReadMasterKey();
 
@@ -55,7 +58,7 @@ internal sealed class NodeBackups(
         {
             try
             {
-                var directory = await BackupDirectory.OpenAsync(files, path, token).ConfigureAwait(false);
+                var directory = await BackupDirectory.OpenAsync(Places.ForReading(path), token).ConfigureAwait(false);
                 using var backup = await new BackupChoice(directory, options, "RestoreOptions.At", "RestoreOptions.FromCluster")
                     .OpenAsync(restore.Master, token).ConfigureAwait(false);
                 return await backup.RestoreAsync(options.Tenants, stream => restore.RunAsync(stream, options, token)).ConfigureAwait(false);
@@ -83,15 +86,9 @@ internal sealed class NodeBackups(
         ArgumentException.ThrowIfNullOrWhiteSpace(directory);
         options ??= new();
         var backups = await OpenAsync(cancellationToken).ConfigureAwait(false);
-        BackupFile.CreateDirectory(files, directory);
-        var (header, result) = (default(BackupHeader), default(BackupResult));
-        var (path, _) = await AuditTrail.RecordAsync(audit, "createBackup", NamesOf(options.Tenants), () => BackupFile.CreateAsync(
-            files, directory, Guid.NewGuid().ToString("N"), minFreeBytes: 0, async stream =>
-            {
-                result = await backups.WriteAsync(stream, options, h => header = h, stopping, cancellationToken).ConfigureAwait(false);
-                return header!;
-            })).ConfigureAwait(false);
-        return result!.With(path);
+        var place = Places.ForBackup(directory);
+        return await AuditTrail.RecordAsync(audit, "createBackup", NamesOf(options.Tenants),
+            () => backups.CreateFileAsync(place, options, stopping, cancellationToken)).ConfigureAwait(false);
     }
 
     private Task<RestoreReport> RunRestoreAsync(

@@ -207,7 +207,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         {
             if (Options.RestoreFrom is { } path)
             {
-                var restore = new InitialRestore(Parts.Tenants, Parts.Backups, Options, Parts.Files, path, NodeLog.Create(loggers));
+                var restore = new InitialRestore(Parts.Tenants, Parts.Backups, Options, path, NodeLog.Create(loggers));
                 await restore.RunAsync(Failure, cancellationToken).ConfigureAwait(false);
             }
 

@@ -359,7 +359,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             try
             {
                 var backups = await _node.Backups.OpenAsync(_stopping).ConfigureAwait(false);
-                _archive = new ArchiveKeeper(options, _node.Files, _node.Name, backups, _loggers.CreateLogger<ArchiveKeeper>());
+                _archive = new ArchiveKeeper(options, _node.Backups.Places, _node.Name, backups, _loggers.CreateLogger<ArchiveKeeper>());
             }
             catch (Exception e) when (e is RaftKvException or OperationCanceledException)
             {

@@ -33,7 +33,7 @@ public class BackupChainProperties
             Change(cuts, random, clock);
             using var cut = new Owned(cuts.OpenAsync(CancellationToken.None).Result);
             var header = SampleBackup.Header with { Id = Guid.NewGuid(), Previous = previous?.Id, Time = cut.Value.Time };
-            var file = BackupFile.CreateAsync(files, Home, "writer", minFreeBytes: 0, async stream =>
+            var file = BackupFiles.CreateAsync(files, Home, async stream =>
             {
                 await new CutWriter(cut.Value, clock) { Since = previous?.Cut }.WriteAsync(stream, header, master, CancellationToken.None);
                 return header;

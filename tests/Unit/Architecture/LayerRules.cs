@@ -19,6 +19,7 @@ internal static class LayerRules
     // Folders that several rows share: for the parts of Hosting, the families of Redis commands, HTTP handlers, and the commands of raftkv.
     private static readonly string[] Client =
         [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Settings", $"{Hosting}/Api", $"{Hosting}/Requests", $"{Hosting}/Keys"];
+    private static readonly string[] BackupFiles = [$"{Hosting}/Backup/Places", $"{Hosting}/Backup/Files"];
     private static readonly string[] Session = [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Api", $"{Redis}/Protocol", $"{Redis}/Execution"];
     private static readonly string[] Family = [.. Session, $"{Redis}/Commands/Common"];
     private static readonly string[] Library = [Engine, $"{Consensus}*", .. new[]
@@ -164,10 +165,12 @@ internal static class LayerRules
         ("src/Hosting/Tenants", [.. Client, $"{Hosting}/Watches", $"{Hosting}/Catalogue", $"{Hosting}/Audit", $"{Hosting}/Node"]),
         ("src/Hosting/Cluster", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Audit", $"{Hosting}/Node*", $"{Hosting}/Tenants",
             $"{Hosting}/Transactions"]),
-        ("src/Hosting/Backup/Files", [.. Client]),
-        ("src/Hosting/Backup/Cuts", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Node", $"{Hosting}/Tenants", $"{Hosting}/Backup/Files"]),
-        ("src/Hosting/Backup/Archive", [.. Client, $"{Hosting}/Backup/Files", $"{Hosting}/Backup/Cuts"]),
-        ("src/Hosting/Backup/Restore", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Node", $"{Hosting}/Tenants", $"{Hosting}/Backup/Files"]),
+        ("src/Hosting/Backup/Places", [.. Client]),
+        ("src/Hosting/Backup/Files", [.. Client, $"{Hosting}/Backup/Places"]),
+        ("src/Hosting/Backup/Cuts", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Node", $"{Hosting}/Tenants", .. BackupFiles]),
+        ("src/Hosting/Backup/Archive", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Node", $"{Hosting}/Cluster",
+            .. BackupFiles, $"{Hosting}/Backup/Cuts"]),
+        ("src/Hosting/Backup/Restore", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Node", $"{Hosting}/Tenants", .. BackupFiles]),
         ("src/Hosting/Backup", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Audit", $"{Hosting}/Node", $"{Hosting}/Tenants",
             $"{Hosting}/Backup*"]),
         ("src/Hosting/Metrics", [.. Client, $"{Hosting}/Transactions", $"{Hosting}/Node*", $"{Hosting}/Tenants", $"{Hosting}/Cluster"]),

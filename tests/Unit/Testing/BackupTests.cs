@@ -111,8 +111,8 @@ public sealed class BackupTests : IDisposable
         var node = cluster.Nodes[0].Node;
         var orders = await node.Tenants.CreateAsync("orders", new TenantSettings { Partitions = 4 });
         var keeper = new ArchiveKeeper(
-            new(_home, TimeSpan.FromMinutes(1), TimeSpan.FromDays(7)), new PhysicalFileSystem(), "n1", await node.Parts.Backups.OpenAsync(default),
-            NullLogger.Instance);
+            new(_home, TimeSpan.FromMinutes(1), TimeSpan.FromDays(7)), new(new PhysicalFileSystem()), "n1",
+            await node.Parts.Backups.OpenAsync(default), NullLogger.Instance);
         Func<Task>[] changes =
         [
             async () =>

@@ -213,7 +213,7 @@ public sealed class InitialRestoreTests : IAsyncLifetime
     private async Task RunAsync(RaftKvNode node)
     {
         using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(1));
-        var restore = new InitialRestore(node.Parts.Tenants, node.Parts.Backups, node.Options, node.Parts.Files, Backups, _log);
+        var restore = new InitialRestore(node.Parts.Tenants, node.Parts.Backups, node.Options, Backups, _log);
         var failure = await Record.ExceptionAsync(() => restore.RunAsync(node.Failure, patience.Token));
         Assert.True(failure is null, string.Join('\n', [.. _log.Lines, $"{failure}"]));
     }

@@ -24,7 +24,7 @@ public sealed class RestoreFromPathTests : IDisposable
         var key = MasterKey.CreateText();
         await using var lost = await TestCluster.StartAsync(1, o => o.MasterKey = key);
         var archive = new ArchiveKeeper(
-            new(_home, TimeSpan.FromMinutes(1), TimeSpan.FromDays(1)), new PhysicalFileSystem(), "n1",
+            new(_home, TimeSpan.FromMinutes(1), TimeSpan.FromDays(1)), new(new PhysicalFileSystem()), "n1",
             await lost.Nodes[0].Node.Parts.Backups.OpenAsync(default), NullLogger.Instance);
         for (var i = 0; i < 3; i++)
         {

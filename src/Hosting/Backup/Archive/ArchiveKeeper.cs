@@ -13,7 +13,7 @@ namespace RaftKv.Hosting.Backup;
 /// <remarks>
 /// The archive has no log entries: they would take as many bytes as clients write, and a restore would have to run the state machine.
 /// </remarks>
-internal sealed partial class ArchiveKeeper(ArchiveOptions options, IFileSystem files, string node, ClusterBackup backup, ILogger logger)
+internal sealed partial class ArchiveKeeper(ArchiveOptions options, BackupPlaces places, string node, ClusterBackup backup, ILogger logger)
 {
     /// <summary>Maximum number of increments after a full backup: a day with the default interval. A restore opens all of their files.</summary>
     public const int MaxIncrements = 1_440;
@@ -33,7 +33,9 @@ internal sealed partial class ArchiveKeeper(ArchiveOptions options, IFileSystem 
     /// <summary>Free space that the archive leaves on its disk. A node on the same disk needs it.</summary>
     private const long MinFreeBytes = 512 << 20;
 
-    private readonly ArchiveRetention _retention = new(options, files, backup, logger);
+    private readonly IBackupPlace _place = places.ForArchive(options.Directory, $"archive-{backup.Cluster}-{node}", MinFreeBytes);
+    private readonly ArchiveRetention _retention = new(options, backup, logger);
+    private BackupDirectory? _directory;
     private long _searchedAt;
     private Chain? _chain;
     private bool _isRead;
@@ -77,10 +79,10 @@ internal sealed partial class ArchiveKeeper(ArchiveOptions options, IFileSystem 
     {
         try
         {
-            if (!files.DirectoryExists(options.Directory))
-                throw new IOException($"{options.Directory} does not exist: create it, or mount its disk");
             if (!_isRead)
                 await ReadStateAsync(cancellationToken).ConfigureAwait(false);
+            if (_chain is { } chain && !chain.Files.IsSubsetOf((await _place.ListAsync(cancellationToken).ConfigureAwait(false)).Select(f => f.Name)))
+                _chain = chain with { IsDamaged = true };
             // Before the write, which may need the space.
             if (IsFullBackupDue() || (backup.Clock.GetElapsedTime(_searchedAt) is var since && (since >= RetentionInterval || since >= options.Keep)))
                 await RemoveExpiredAsync(cancellationToken).ConfigureAwait(false);
@@ -130,7 +132,7 @@ internal sealed partial class ArchiveKeeper(ArchiveOptions options, IFileSystem 
     }
 
     private bool IsFullBackupDue() => _chain is not { IsDamaged: false } chain || chain.Files.Count > MaxIncrements
-        || chain.IncrementBytes >= Math.Max(chain.FullBytes, MinIncrementBytes) || !chain.Files.IsSubsetOf(files.List(options.Directory));
+        || chain.IncrementBytes >= Math.Max(chain.FullBytes, MinIncrementBytes);
 
     /// <summary>Writes an increment, or a full backup if one is due.</summary>
     private async Task WriteNextAsync(CancellationToken cancellationToken)
@@ -151,22 +153,20 @@ internal sealed partial class ArchiveKeeper(ArchiveOptions options, IFileSystem 
         await using var cut = await backup.OpenAsync(cancellationToken).ConfigureAwait(false);
         var header = backup.Describe(cut) with { Archive = node, Previous = chain?.Id };
         var writer = new CutWriter(cut, backup.Clock) { Since = chain?.Cut, MaxBytesPerSecond = options.MaxBytesPerSecond };
-        var file = await BackupFile.CreateAsync(files, options.Directory, $"archive-{backup.Cluster}-{node}", MinFreeBytes, async stream =>
-        {
-            await writer.WriteAsync(stream, header, backup.Master, cancellationToken).ConfigureAwait(false);
-            return header;
-        }).ConfigureAwait(false);
+        var name = BackupName.Of(header);
+        var length = await _place.CreateAsync(name, stream => writer.WriteAsync(stream, header, backup.Master, cancellationToken), cancellationToken)
+            .ConfigureAwait(false);
         cut.KeepKeys(_chain?.Cut.Id ?? 0);
         _chain = chain is null
-            ? new(header.Id, new(cut), [Path.GetFileName(file.Path)], file.Length, 0)
+            ? new(header.Id, new(cut), [name], length, 0)
             : chain with
             {
                 Id = header.Id,
                 Cut = new(cut),
-                Files = chain.Files.Add(Path.GetFileName(file.Path)),
-                IncrementBytes = chain.IncrementBytes + file.Length,
+                Files = chain.Files.Add(name),
+                IncrementBytes = chain.IncrementBytes + length,
             };
-        State = State with { Newest = began, Bytes = State.Bytes + file.Length };
+        State = State with { Newest = began, Bytes = State.Bytes + length };
     }
 
     /// <summary>Removes the expired backups; true if there were some. Also notices a damaged header in the current chain.</summary>
@@ -175,7 +175,7 @@ internal sealed partial class ArchiveKeeper(ArchiveOptions options, IFileSystem 
         var (directory, own) = await ReadOwnAsync(cancellationToken).ConfigureAwait(false);
         if (_chain is { } chain)
             _chain = chain with { IsDamaged = !own.Exists(m => m.Header.Id == chain.Id && m.Problem is null) };
-        TimeSpan? stalled = files.FreeBytes(options.Directory) < MinFreeBytes ? Age : null;
+        TimeSpan? stalled = _place.IsFull ? Age : null;
         var removed = await _retention.RemoveExpiredAsync(directory, own, _chain?.Id, stalled, cancellationToken).ConfigureAwait(false);
         State = State with { Bytes = own.Sum(m => m.Backup.Length) - removed };
         _searchedAt = backup.Clock.GetTimestamp();
@@ -184,7 +184,8 @@ internal sealed partial class ArchiveKeeper(ArchiveOptions options, IFileSystem 
 
     private async Task<(BackupDirectory Directory, List<BackupMoment> Own)> ReadOwnAsync(CancellationToken cancellationToken)
     {
-        var directory = await BackupDirectory.OpenAsync(files, options.Directory, cancellationToken).ConfigureAwait(false);
+        var directory = _directory = await (_directory?.RefreshAsync(cancellationToken) ?? BackupDirectory.OpenAsync(_place, cancellationToken))
+            .ConfigureAwait(false);
         return (directory, [.. directory.Moments.Where(m => m.Header.Archive == node && m.Header.Cluster == backup.Cluster)]);
     }
 

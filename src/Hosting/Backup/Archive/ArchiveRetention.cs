@@ -1,5 +1,4 @@
 using Microsoft.Extensions.Logging;
-using RaftKv.Engine.Io;
 using RaftKv.Hosting.Settings;
 
 namespace RaftKv.Hosting.Backup;
@@ -12,7 +11,7 @@ namespace RaftKv.Hosting.Backup;
 /// Invariant: the last chain with the keys of a lost group stays as long as the moments that lack them.
 /// Invariant: a file whose header cannot be read is never removed, and never the reason for a removal.
 /// </remarks>
-internal sealed partial class ArchiveRetention(ArchiveOptions options, IFileSystem files, ClusterBackup backup, ILogger logger)
+internal sealed partial class ArchiveRetention(ArchiveOptions options, ClusterBackup backup, ILogger logger)
 {
     /// <summary>
     /// Maximum time between two moments that counts for the age of earlier ones, unless the interval is longer. If the only node was off, its
@@ -36,7 +35,7 @@ internal sealed partial class ArchiveRetention(ArchiveOptions options, IFileSyst
     public async Task<long> RemoveExpiredAsync(
         BackupDirectory directory, List<BackupMoment> own, Guid? continued, TimeSpan? stalled, CancellationToken cancellationToken)
     {
-        LogUnreadableFiles(directory);
+        await LogUnreadableFilesAsync(directory, cancellationToken).ConfigureAwait(false);
         var removed = 0L;
         string? problem = null;
         try
@@ -54,7 +53,7 @@ internal sealed partial class ArchiveRetention(ArchiveOptions options, IFileSyst
                 }
 
                 foreach (var chain in expired)
-                    Remove([.. chain], ref removed);
+                    await RemoveAsync(directory.Place, [.. chain], bytes => removed += bytes, cancellationToken).ConfigureAwait(false);
                 break;
             }
         }
@@ -121,15 +120,15 @@ internal sealed partial class ArchiveRetention(ArchiveOptions options, IFileSyst
     }
 
     /// <summary>Removes the newest files of a chain first, so that the rest can always be restored.</summary>
-    private void Remove(List<BackupMoment> chain, ref long bytes)
+    private async Task RemoveAsync(IBackupPlace place, List<BackupMoment> chain, Action<long> count, CancellationToken cancellationToken)
     {
         var (left, keep) = (chain.Count, QuantityText.OfTime(options.Keep));
         try
         {
             for (; left > 0; left--)
             {
-                files.DeleteFile(chain[left - 1].Backup.Path);
-                bytes += chain[left - 1].Backup.Length;
+                await place.DeleteAsync(chain[left - 1].Backup.Name, cancellationToken).ConfigureAwait(false);
+                count(chain[left - 1].Backup.Length);
             }
         }
         finally
@@ -137,14 +136,14 @@ internal sealed partial class ArchiveRetention(ArchiveOptions options, IFileSyst
             if (left < chain.Count)
                 LogRemoved(logger, options.Directory, keep, chain[left].Backup.Name, chain[^1].Backup.Name, chain.Count - left);
         }
-
-        BackupFile.TrySyncDirectory(files, options.Directory);
     }
 
-    private void LogUnreadableFiles(BackupDirectory directory)
+    private async Task LogUnreadableFilesAsync(BackupDirectory directory, CancellationToken cancellationToken)
     {
+        var unreadable = directory.Backups.Where(b => b.Header is null).ToList();
         // Another node may have removed its files while the directory was read.
-        var unreadable = directory.Backups.Where(b => b.Header is null && files.FileExists(b.Path)).ToList();
+        var present = unreadable.Count == 0 ? [] : await directory.Place.ListAsync(cancellationToken).ConfigureAwait(false);
+        unreadable = [.. unreadable.IntersectBy(present.Select(f => f.Name), b => b.Name)];
         if (unreadable.Find(b => !_unreadable.Contains(b.Path)) is { } found)
             LogUnreadable(logger, options.Directory, unreadable.Count, found.Name, found.Problem);
         _unreadable = [.. unreadable.Select(b => b.Path)];

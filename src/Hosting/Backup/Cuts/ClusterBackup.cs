@@ -26,29 +26,23 @@ internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, MasterKey?
     /// <param name="cancellationToken">Ends the backup at once.</param>
     /// <exception cref="UnknownTenantException">A tenant of the options does not exist. Nothing was written.</exception>
     /// <exception cref="RaftKvException">The data cannot be read. The message says why.</exception>
-    public async Task<BackupResult> WriteAsync(
-        Stream stream, BackupOptions options, Action<BackupHeader>? begun, CancellationToken stopping, CancellationToken cancellationToken)
+    public Task<BackupResult> WriteAsync(
+        Stream stream, BackupOptions options, Action<BackupHeader>? begun, CancellationToken stopping, CancellationToken cancellationToken) =>
+        DeliverAsync((header, write) =>
+        {
+            begun?.Invoke(header);
+            return write(stream);
+        }, options, stopping, cancellationToken);
+
+    /// <summary>Writes a full backup to a new file of a place.</summary>
+    public async Task<BackupResult> CreateFileAsync(
+        IBackupPlace place, BackupOptions options, CancellationToken stopping, CancellationToken cancellationToken)
     {
-        var began = clock.GetTimestamp();
-        await using var cut = await cuts.OpenAsync(cancellationToken).ConfigureAwait(false);
-        if (options.Tenants.FirstOrDefault(name => TenantDatabase.IsName(name) || !cut.Tenants.Any(t => t.Name == name)) is { } unknown)
-            throw new UnknownTenantException(unknown);
-        var header = Describe(cut);
-        begun?.Invoke(header);
-        var writer = new CutWriter(cut, clock)
-        {
-            Tenants = options.Tenants, MaxBytesPerSecond = options.MaxBytesPerSecond, Stopping = stopping,
-        };
-        var (summary, length) = await writer.WriteAsync(stream, header, master, cancellationToken).ConfigureAwait(false);
-        return new()
-        {
-            Time = cut.Time, Pause = cut.Pause, Duration = clock.GetElapsedTime(began), Length = length, Keys = summary.Records - summary.Elements,
-            IncompleteTenants =
-            [
-                .. cut.Tenants.Where(t => t.LostGroups.Any()).Select(t => TenantDatabase.TenantOf(t.Name)).Distinct()
-                    .Where(name => options.Tenants.Count == 0 || options.Tenants.Contains(name)),
-            ],
-        };
+        var name = "";
+        var result = await DeliverAsync(
+            (header, write) => place.CreateAsync(name = BackupName.Of(header), write, cancellationToken), options, stopping, cancellationToken)
+            .ConfigureAwait(false);
+        return result.With(place.PathOf(name));
     }
 
     /// <summary>Opens a cut for an archive, which decides what it writes.</summary>
@@ -60,4 +54,34 @@ internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, MasterKey?
         Id = Guid.NewGuid(), Cluster = Cluster, Time = cut.Time, ClusterTime = cut.ClusterTime,
         Needs = Math.Max(BackupFormat.FirstLevel, cut.Level), PauseMs = cut.Pause.TotalMilliseconds,
     };
+
+    /// <summary>Opens a cut, and gives its header and a function that writes the backup to <paramref name="deliver"/>.</summary>
+    private async Task<BackupResult> DeliverAsync(
+        Func<BackupHeader, Func<Stream, Task>, Task> deliver, BackupOptions options, CancellationToken stopping, CancellationToken cancellationToken)
+    {
+        var began = clock.GetTimestamp();
+        await using var cut = await cuts.OpenAsync(cancellationToken).ConfigureAwait(false);
+        if (options.Tenants.FirstOrDefault(name => TenantDatabase.IsName(name) || !cut.Tenants.Any(t => t.Name == name)) is { } unknown)
+            throw new UnknownTenantException(unknown);
+        var header = Describe(cut);
+        var writer = new CutWriter(cut, clock)
+        {
+            Tenants = options.Tenants, MaxBytesPerSecond = options.MaxBytesPerSecond, Stopping = stopping,
+        };
+        var (keys, length) = (0L, 0L);
+        await deliver(header, async stream =>
+        {
+            (var summary, length) = await writer.WriteAsync(stream, header, master, cancellationToken).ConfigureAwait(false);
+            keys = summary.Records - summary.Elements;
+        }).ConfigureAwait(false);
+        return new()
+        {
+            Time = cut.Time, Pause = cut.Pause, Duration = clock.GetElapsedTime(began), Length = length, Keys = keys,
+            IncompleteTenants =
+            [
+                .. cut.Tenants.Where(t => t.LostGroups.Any()).Select(t => TenantDatabase.TenantOf(t.Name)).Distinct()
+                    .Where(name => options.Tenants.Count == 0 || options.Tenants.Contains(name)),
+            ],
+        };
+    }
 }

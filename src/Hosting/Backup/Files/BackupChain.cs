@@ -1,7 +1,6 @@
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Encryption;
-using RaftKv.Engine.Io;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 
@@ -15,6 +14,9 @@ namespace RaftKv.Hosting.Backup;
 /// <remarks>It needs a descriptor and a piece in memory for each file.</remarks>
 internal sealed class BackupChain : IDisposable
 {
+    /// <summary>Number of files that are opened at the same time. Each one takes a round trip to an object store.</summary>
+    public const int ParallelOpens = 16;
+
     private readonly List<ChainFile> _files = [];
 
     private BackupChain()
@@ -28,21 +30,33 @@ internal sealed class BackupChain : IDisposable
     public IReadOnlyList<BackupTenant> Tenants => _files[^1].Reader.Tenants;
 
     /// <summary>Opens the files of a chain.</summary>
-    /// <param name="files">The file system.</param>
+    /// <param name="place">The place of the files.</param>
     /// <param name="chain">The files, beginning with the full backup.</param>
     /// <param name="master">The key of encrypted backups; null if there is none.</param>
     /// <param name="cancellationToken">Ends the call.</param>
     /// <exception cref="InvalidDataException">A file is damaged. The message is for operators.</exception>
     /// <exception cref="IOException">A file cannot be read, or its key is missing or wrong.</exception>
     public static async Task<BackupChain> OpenAsync(
-        IFileSystem files, IEnumerable<StoredBackup> chain, MasterKey? master, CancellationToken cancellationToken)
+        IBackupPlace place, IReadOnlyList<StoredBackup> chain, MasterKey? master, CancellationToken cancellationToken)
     {
         var opened = new BackupChain();
         try
         {
-            foreach (var backup in chain)
-                await opened.AddAsync(new FileContentStream(files.OpenForReading(backup.Path)), backup.Name, master, cancellationToken)
-                    .ConfigureAwait(false);
+            foreach (var backups in chain.Chunk(ParallelOpens))
+            {
+                // The full backup is read in the longest ranges, and the increments share as much memory.
+                var opening = Array.ConvertAll(backups, b => OpenFileAsync(
+                    () => place.OpenRead(b.File, b.Header?.Previous is null ? 1 : chain.Count), b.Name, master, cancellationToken));
+                try
+                {
+                    await Task.WhenAll(opening).ConfigureAwait(false);
+                }
+                finally
+                {
+                    opened._files.AddRange(await Task.WhenAll(opening.Where(o => o.IsCompletedSuccessfully)).ConfigureAwait(false));
+                }
+            }
+
             return opened;
         }
         catch
@@ -62,7 +76,7 @@ internal sealed class BackupChain : IDisposable
     public static async Task<BackupChain> OpenAsync(Stream stream, string name, MasterKey? master, CancellationToken cancellationToken)
     {
         var opened = new BackupChain();
-        await opened.AddAsync(stream, name, master, cancellationToken).ConfigureAwait(false);
+        opened._files.Add(await OpenFileAsync(() => stream, name, master, cancellationToken).ConfigureAwait(false));
         if (opened.Header.Previous is null)
             return opened;
         opened.Dispose();
@@ -135,11 +149,12 @@ internal sealed class BackupChain : IDisposable
             file.Dispose();
     }
 
-    private async Task AddAsync(Stream stream, string name, MasterKey? master, CancellationToken cancellationToken)
+    private static async Task<ChainFile> OpenFileAsync(Func<Stream> open, string name, MasterKey? master, CancellationToken cancellationToken)
     {
+        var stream = open();
         try
         {
-            _files.Add(new(stream, name, await BackupReader.OpenAsync(stream, name, master, cancellationToken).ConfigureAwait(false)));
+            return new(stream, name, await BackupReader.OpenAsync(stream, name, master, cancellationToken).ConfigureAwait(false));
         }
         catch
         {

@@ -4,16 +4,18 @@ using RaftKv.Engine.Io;
 namespace RaftKv.Hosting.Backup;
 
 /// <summary>
-/// The backups in a directory, or a single backup file. Files are recognized by their content, so they can be renamed and copied. Thread-safe.
+/// The backups of a place, or a single backup file. Files are recognized by their content, so they can be renamed and copied. Thread-safe.
+/// Invariant: a failure of an object store is thrown, and never becomes the problem of a file (<c>BucketPlaceTests</c>).
 /// </summary>
 internal sealed class BackupDirectory
 {
-    private readonly IFileSystem _files;
+    private BackupDirectory(IBackupPlace place, IReadOnlyList<StoredBackup> backups) =>
+        (Place, Backups, Moments) = (place, backups, FindMoments(backups));
 
-    private BackupDirectory(IFileSystem files, string path, IReadOnlyList<StoredBackup> backups) =>
-        (_files, Path, Backups, Moments) = (files, path, backups, FindMoments(backups));
+    public IBackupPlace Place { get; }
 
-    public string Path { get; }
+    /// <summary>The path or the URL.</summary>
+    public string Path => Place.Location;
 
     /// <summary>Files with backups, and files that look like backups and are none. In the order of their names.</summary>
     public IReadOnlyList<StoredBackup> Backups { get; }
@@ -27,25 +29,32 @@ internal sealed class BackupDirectory
 
     /// <summary>Reads the headers of all files in a directory, or that of a single file.</summary>
     /// <exception cref="IOException">The directory is missing, or cannot be read.</exception>
-    public static async Task<BackupDirectory> OpenAsync(IFileSystem files, string path, CancellationToken cancellationToken)
+    public static async Task<BackupDirectory> OpenAsync(IFileSystem files, string path, CancellationToken cancellationToken) =>
+        await OpenAsync(new BackupPlaces(files).ForReading(path), cancellationToken).ConfigureAwait(false);
+
+    /// <summary>Reads the headers of all files of a place.</summary>
+    /// <exception cref="IOException">The place is missing, or cannot be read.</exception>
+    public static Task<BackupDirectory> OpenAsync(IBackupPlace place, CancellationToken cancellationToken) =>
+        new BackupDirectory(place, []).RefreshAsync(cancellationToken);
+
+    /// <summary>Returns the backups that the place has now. The header of an unchanged object is not read again.</summary>
+    /// <exception cref="IOException">The place is missing, or cannot be read.</exception>
+    public async Task<BackupDirectory> RefreshAsync(CancellationToken cancellationToken)
     {
-        if (!files.DirectoryExists(path))
-        {
-            return files.FileExists(path) ? new(files, path, [await InspectAsync(files, path, cancellationToken).ConfigureAwait(false)])
-                : throw new FileNotFoundException($"{path} does not exist", path);
-        }
+        var known = Backups.Where(b => b is { Version: not null, Problem: null }).ToDictionary(b => b.File);
+        var (backups, named) = (new List<StoredBackup>(), new HashSet<BackupName>());
+        foreach (var files in (await Place.ListAsync(cancellationToken).ConfigureAwait(false)).Chunk(BackupChain.ParallelOpens))
+            backups.AddRange((await Task.WhenAll(files.Select(FindAsync)).ConfigureAwait(false)).OfType<StoredBackup>());
+        return With(backups);
 
-        var backups = new List<StoredBackup>();
-        var named = new HashSet<BackupName>();
-        foreach (var name in files.List(path))
+        async Task<StoredBackup?> FindAsync(ListedFile file)
         {
-            var file = System.IO.Path.Combine(path, name);
             // A compressed backup is known by its name alone. A checksum file has the name of the backup before it.
-            if (files.FileExists(file) && LooksLikeBackup(files, file, name, BackupName.TryRead(name) is { } parts && named.Add(parts)))
-                backups.Add(await InspectAsync(files, file, cancellationToken).ConfigureAwait(false));
+            var isNamed = (BackupName.TryRead(file.Name) is { } parts && named.Add(parts)) || Place.PathOf(file.Name) == Path
+                || file.Name.EndsWith(BackupFormat.Extension, StringComparison.OrdinalIgnoreCase);
+            return known.GetValueOrDefault(file) ?? (isNamed || await LooksLikeBackupAsync(file, cancellationToken).ConfigureAwait(false)
+                ? await InspectAsync(file, cancellationToken).ConfigureAwait(false) : null);
         }
-
-        return new(files, path, backups);
     }
 
     /// <summary>Verifies and compares all backups. <paramref name="report"/> gets the bytes that were read, and those of all files.</summary>
@@ -70,7 +79,7 @@ internal sealed class BackupDirectory
             return backup;
         try
         {
-            using var stream = new FileContentStream(_files.OpenForReading(backup.Path));
+            using var stream = Place.OpenRead(backup.File);
             using var reader = await BackupReader.OpenAsync(stream, backup.Name, master, cancellationToken).ConfigureAwait(false);
             while (await reader.ReadAsync(cancellationToken).ConfigureAwait(false))
                 progress?.Invoke(stream.Position);
@@ -81,7 +90,7 @@ internal sealed class BackupDirectory
                 HasLargeCollections = reader.HasLargeCollections,
             };
         }
-        catch (Exception e) when (e is IOException or InvalidDataException or UnauthorizedAccessException)
+        catch (Exception e) when (IsProblemOfFile(e))
         {
             return backup with { Problem = e.Message.TrimEnd('.') };
         }
@@ -106,69 +115,67 @@ internal sealed class BackupDirectory
                 foreach (var (backup, difference) in last.Chain.Zip(found).Where(f => f.Second is not null))
                     differences[backup.Header!.Id] = difference!;
             }
-            catch (Exception e) when (e is IOException or InvalidDataException or UnauthorizedAccessException)
+            catch (Exception e) when (IsProblemOfFile(e))
             {
                 differences[last.Header.Id] = e.Message.TrimEnd('.');
             }
         }
 
         // A node may have removed old backups of its archive meanwhile, the newest first. The others do not need them.
+        var present = (await Place.ListAsync(cancellationToken).ConfigureAwait(false)).Select(f => f.Name).ToHashSet();
         return With(
         [
-            .. Backups.Where(b => _files.FileExists(b.Path))
+            .. Backups.Where(b => present.Contains(b.Name))
                 .Select(b => b with { Difference = b.Header is { Id: var id } ? differences.GetValueOrDefault(id) : null }),
         ]);
     }
 
     /// <summary>Returns the same directory with verified backups, which decide what can be restored.</summary>
-    public BackupDirectory With(IReadOnlyList<StoredBackup> backups) => new(_files, Path, backups);
+    public BackupDirectory With(IReadOnlyList<StoredBackup> backups) => new(Place, backups);
 
     /// <summary>Opens the records of a moment, merged from its chain.</summary>
     public Task<BackupChain> OpenAsync(BackupMoment moment, MasterKey? master, CancellationToken cancellationToken) =>
-        BackupChain.OpenAsync(_files, moment.Chain, master, cancellationToken);
+        BackupChain.OpenAsync(Place, moment.Chain, master, cancellationToken);
 
     /// <summary>Reads the tenants of a backup, without their records.</summary>
     /// <exception cref="InvalidDataException">The backup is damaged.</exception>
     /// <exception cref="IOException">The file cannot be read, or its key is missing or wrong.</exception>
     public async Task<IReadOnlyList<BackupTenant>> ReadTenantsAsync(StoredBackup backup, MasterKey? master, CancellationToken cancellationToken)
     {
-        using var stream = new FileContentStream(_files.OpenForReading(backup.Path));
+        using var stream = Place.OpenRead(backup.File);
         using var reader = await BackupReader.OpenAsync(stream, backup.Name, master, cancellationToken).ConfigureAwait(false);
         return reader.Tenants;
     }
 
-    private static bool LooksLikeBackup(IFileSystem files, string path, string name, bool hasOwnName)
+    private static bool IsProblemOfFile(Exception e) =>
+        e is (IOException and not BackupStoreException) or InvalidDataException or UnauthorizedAccessException;
+
+    private async Task<bool> LooksLikeBackupAsync(ListedFile file, CancellationToken cancellationToken)
     {
-        // An unfinished file of a backup that is being written, or was interrupted by a crash.
-        if (name.EndsWith(BackupFormat.Extension + AtomicFile.TemporarySuffix, StringComparison.OrdinalIgnoreCase))
-            return false;
-        if (hasOwnName || name.EndsWith(BackupFormat.Extension, StringComparison.OrdinalIgnoreCase))
-            return true;
         try
         {
-            using var file = files.OpenForReading(path);
-            Span<byte> start = stackalloc byte[FileFormat.HeadBytes];
-            return file.Read(0, start) == start.Length && BackupFormat.IsBackup(start);
+            using var stream = Place.OpenRead(file);
+            var start = new byte[FileFormat.HeadBytes];
+            return await stream.ReadAsync(start, cancellationToken).ConfigureAwait(false) == start.Length && BackupFormat.IsBackup(start);
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        catch (Exception e) when (IsProblemOfFile(e))
         {
             // A file that this user may not read can be a renamed backup.
             return e is AccessDeniedException or UnauthorizedAccessException;
         }
     }
 
-    private static async Task<StoredBackup> InspectAsync(IFileSystem files, string path, CancellationToken cancellationToken)
+    private async Task<StoredBackup> InspectAsync(ListedFile file, CancellationToken cancellationToken)
     {
-        var name = System.IO.Path.GetFileName(path);
         try
         {
-            using var stream = new FileContentStream(files.OpenForReading(path));
-            using var reader = await PieceReader.OpenAsync(stream, name, cancellationToken).ConfigureAwait(false);
-            return new(path, stream.Length, reader.Header, null);
+            using var stream = Place.OpenRead(file, BackupChain.ParallelOpens);
+            using var reader = await PieceReader.OpenAsync(stream, file.Name, cancellationToken).ConfigureAwait(false);
+            return new(Place.PathOf(file.Name), stream.Length, reader.Header, null) { Version = file.Version };
         }
-        catch (Exception e) when (e is IOException or InvalidDataException or UnauthorizedAccessException)
+        catch (Exception e) when (IsProblemOfFile(e))
         {
-            return new(path, 0, null, e.Message.TrimEnd('.'));
+            return new(Place.PathOf(file.Name), 0, null, e.Message.TrimEnd('.'));
         }
     }
 
@@ -230,6 +237,11 @@ internal sealed class BackupDirectory
 internal sealed record StoredBackup(string Path, long Length, BackupHeader? Header, string? Problem)
 {
     public string Name => System.IO.Path.GetFileName(Path);
+
+    /// <summary>See <see cref="ListedFile.Version"/>.</summary>
+    public string? Version { get; init; }
+
+    public ListedFile File => new(Name, Length, Version);
 
     /// <summary>Totals, if all of the backup was read.</summary>
     public BackupSummary? Summary { get; init; }

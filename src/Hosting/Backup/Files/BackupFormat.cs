@@ -19,7 +19,7 @@ namespace RaftKv.Hosting.Backup;
 internal static class BackupFormat
 {
     /// <summary>Ending of the names of backup files.</summary>
-    public const string Extension = ".raftkv";
+    public const string Extension = BackupPlaces.Extension;
 
     /// <summary>Records of a full backup are written in pieces of about this length. A larger record has a piece of its own.</summary>
     public const int PieceBytes = 1 << 20;

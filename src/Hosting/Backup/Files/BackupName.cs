@@ -3,11 +3,16 @@ using System.Text.RegularExpressions;
 
 namespace RaftKv.Hosting.Backup;
 
-/// <summary>The parts of a name from <see cref="BackupFile.NameOf"/>. They are all that is known of a file without a readable header.</summary>
+/// <summary>The parts of a name from <see cref="Of"/>. They are all that is known of a file without a readable header.</summary>
 /// <param name="Time">The moment, in whole seconds.</param>
 /// <param name="Id">The first digits of the backup's id.</param>
 internal sealed partial record BackupName(DateTimeOffset Time, string Id)
 {
+    /// <summary>Returns the name of a backup's file. Names sort by time and are legal on all operating systems.</summary>
+    public static string Of(BackupHeader header) => string.Create(CultureInfo.InvariantCulture,
+        $"{header.Time.UtcDateTime:yyyy-MM-dd'T'HH-mm-ss'Z'}-{(header.Previous is null ? "full" : "changes")}-{header.Id.ToString("N")[..8]}")
+        + BackupFormat.Extension;
+
     /// <summary>Returns null for a file that was renamed.</summary>
     public static BackupName? TryRead(string name) => Form().Match(name) is { Success: true } match && DateTimeOffset.TryParseExact(
         match.Groups["time"].Value, "yyyy-MM-dd'T'HH-mm-ss", CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var time)

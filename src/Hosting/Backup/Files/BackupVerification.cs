@@ -18,13 +18,32 @@ public sealed class BackupVerification
     /// <param name="progress">Receives the share of the bytes that were read, from 0 to 1; null for nothing.</param>
     /// <param name="cancellationToken">Ends the call.</param>
     /// <exception cref="IOException">The path does not exist or cannot be listed, or <paramref name="masterKey"/> is no key.</exception>
-    public static async Task<BackupVerification> RunAsync(
-        string path, string? masterKey = null, IProgress<double>? progress = null, CancellationToken cancellationToken = default)
+    public static Task<BackupVerification> RunAsync(
+        string path, string? masterKey = null, IProgress<double>? progress = null, CancellationToken cancellationToken = default) =>
+        VerifyAsync(new(new PhysicalFileSystem()), path, masterKey, progress, cancellationToken);
+
+    /// <summary>Reads every byte of the backups in an object store, and compares each restore point with the keys that its cluster had.</summary>
+    /// <param name="store">The object store.</param>
+    /// <param name="url">URL of a backup, of a prefix with backups, or of an archive.</param>
+    /// <param name="masterKey">The key of encrypted backups, which is the text of a key file; null for none.</param>
+    /// <param name="progress">Receives the share of the bytes that were read, from 0 to 1; null for nothing.</param>
+    /// <param name="cancellationToken">Ends the call.</param>
+    /// <exception cref="ArgumentException">The URL is not one of the store.</exception>
+    /// <exception cref="IOException">The store has failed or refused a request, or <paramref name="masterKey"/> is no key.</exception>
+    public static Task<BackupVerification> RunAsync(
+        BackupStore store, string url, string? masterKey = null, IProgress<double>? progress = null, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(store);
+        return VerifyAsync(new(new PhysicalFileSystem(), store), url, masterKey, progress, cancellationToken);
+    }
+
+    private static async Task<BackupVerification> VerifyAsync(
+        BackupPlaces places, string path, string? masterKey, IProgress<double>? progress, CancellationToken cancellationToken)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(path);
         var master = masterKey is null ? null : Engine.Encryption.MasterKey.Parse(masterKey, nameof(masterKey));
         // Reads of files block, so they leave the caller's thread.
-        var directory = await BackupDirectory.OpenAsync(new PhysicalFileSystem(), path, cancellationToken)
+        var directory = await BackupDirectory.OpenAsync(places.ForReading(path), cancellationToken)
             .ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         directory = await directory.VerifyAllAsync(master, (read, all) => progress?.Report(read / (double)all), cancellationToken)
             .ConfigureAwait(false);

@@ -29,7 +29,7 @@ internal sealed class ChosenBackup(BackupChain chain, Func<string, string> addAd
         {
             return new(await directory.OpenAsync(moment, master, cancellationToken).ConfigureAwait(false), addAdvice);
         }
-        catch (Exception e) when (IsUnreadable(e))
+        catch (Exception e) when (IsUnreadable(e) && e is not BackupStoreException)
         {
             throw new InvalidDataException(addAdvice(e.Message.TrimEnd('.')), e);
         }

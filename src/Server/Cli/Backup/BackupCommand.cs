@@ -2,7 +2,6 @@ using System.CommandLine;
 using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
-using RaftKv.Engine.Io;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Settings;
 using RaftKv.Server.Cli.Processes;
@@ -58,7 +57,7 @@ internal static class BackupCommand
         {
             var (file, length, header) = directory == StandardOutput
                 ? await ToOutputAsync(endpoint, path, signals.Token)
-                : await ToFileAsync(LocalPath.Resolve("DIR", directory), endpoint, path, signals.Token);
+                : await ToFileAsync(BackupLocation.Resolve("DIR", directory), endpoint, path, signals.Token);
             Print(new(file, header.Time, length, header.PauseMs, Stopwatch.GetElapsedTime(began).TotalMilliseconds, header.LostGroups), isJson);
             if (header.LostGroups is { } lost)
                 Console.Error.WriteLine($"raftkv: the backup lacks the keys that were given up with group {string.Join(", ", lost)}");
@@ -81,12 +80,10 @@ internal static class BackupCommand
     private static async Task<(string? File, long Length, BackupHeader Header)> ToFileAsync(
         string directory, string endpoint, string path, CancellationToken cancellation)
     {
-        var files = new PhysicalFileSystem();
-        BackupFile.CreateDirectory(files, directory);
-        var header = default(BackupHeader);
-        var (file, length) = await BackupFile.CreateAsync(files, directory, Guid.NewGuid().ToString("N"), minFreeBytes: 0, async into =>
-            header = (await ReceiveAsync(endpoint, path, into, null, cancellation)).Header);
-        return (file, length, header!);
+        var place = BackupLocation.Places.ForBackup(directory);
+        var (header, length) = await ReceiveAsync(endpoint, path, (pieces, token) =>
+            place.CreateAsync(BackupName.Of(pieces.Header), into => CopyAsync(pieces, into, null, token), token), cancellation);
+        return (place.PathOf(BackupName.Of(header)), length, header);
     }
 
     private static async Task<(string? File, long Length, BackupHeader Header)> ToOutputAsync(
@@ -95,38 +92,45 @@ internal static class BackupCommand
         if (!Console.IsOutputRedirected)
             throw CommandLineException.Usage("a backup is not text; redirect standard output to a file or a pipe");
         await using var output = Console.OpenStandardOutput();
-        var (header, length) = await ReceiveAsync(endpoint, path, output, () => Terminal.RequireReader(), cancellation);
+        var (header, length) = await ReceiveAsync(
+            endpoint, path, (pieces, token) => CopyAsync(pieces, output, () => Terminal.RequireReader(), token), cancellation);
         await Terminal.RequireReceivedAsync(cancellation);
         return (null, length, header);
     }
 
-    /// <summary>Receives a backup, checks its pieces and passes them on.</summary>
+    /// <summary>Asks for a backup, and lets <paramref name="save"/> read its pieces.</summary>
     private static Task<(BackupHeader Header, long Length)> ReceiveAsync(
-        string endpoint, string path, Stream into, Action? beforeWrite, CancellationToken cancellation) =>
+        string endpoint, string path, Func<PieceReader, CancellationToken, Task<long>> save, CancellationToken cancellation) =>
         NodeClient.ReadStreamAsync(
             endpoint, HttpMethod.Post, path,
             async (from, token) =>
             {
-                using var progress = new Progress();
                 using var pieces = await PieceReader.OpenAsync(from, "the backup", token);
-                beforeWrite?.Invoke();
-                await into.WriteAsync(pieces.Start, token);
-                var (length, content, began) = ((long)pieces.Start.Length, 0L, Stopwatch.GetTimestamp());
-                do
-                {
-                    await pieces.ReadAsync(token);
-                    beforeWrite?.Invoke();
-                    await into.WriteAsync(pieces.Frame, token);
-                    length += pieces.Frame.Length;
-                    content += pieces.Piece.ContentLength;
-                    if (!Console.IsErrorRedirected)
-                        progress.Report(Describe(content, pieces.Header.ExpectedBytes, Stopwatch.GetElapsedTime(began)));
-                }
-                while (pieces.Piece.Kind != PieceKind.End);
-                await into.FlushAsync(token);
-                return (pieces.Header, length);
+                return (pieces.Header, await save(pieces, token));
             },
             cancellation);
+
+    /// <summary>Checks the pieces of a backup and passes them on. Returns their length.</summary>
+    private static async Task<long> CopyAsync(PieceReader pieces, Stream into, Action? beforeWrite, CancellationToken token)
+    {
+        using var progress = new Progress();
+        beforeWrite?.Invoke();
+        await into.WriteAsync(pieces.Start, token);
+        var (length, content, began) = ((long)pieces.Start.Length, 0L, Stopwatch.GetTimestamp());
+        do
+        {
+            await pieces.ReadAsync(token);
+            beforeWrite?.Invoke();
+            await into.WriteAsync(pieces.Frame, token);
+            length += pieces.Frame.Length;
+            content += pieces.Piece.ContentLength;
+            if (!Console.IsErrorRedirected)
+                progress.Report(Describe(content, pieces.Header.ExpectedBytes, Stopwatch.GetElapsedTime(began)));
+        }
+        while (pieces.Piece.Kind != PieceKind.End);
+        await into.FlushAsync(token);
+        return length;
+    }
 
     private static string Describe(long done, long expected, TimeSpan elapsed) =>
         $"{Cell.ShortBytes(done)} of about {Cell.ShortBytes(Math.Max(done, expected))}"

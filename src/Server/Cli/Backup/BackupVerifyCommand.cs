@@ -2,7 +2,6 @@ using System.CommandLine;
 using System.Text.Json;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Encryption;
-using RaftKv.Engine.Io;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Settings;
 using RaftKv.Server.Cli.Tables;
@@ -33,7 +32,7 @@ internal static class BackupVerifyCommand
             path, key, json,
         };
         command.SetAction((parsed, cancellation) =>
-            RunAsync(LocalPath.Resolve("PATH", parsed.GetValue(path)!), ReadKey(parsed.GetValue(key)), parsed.GetValue(json), cancellation));
+            RunAsync(BackupLocation.Resolve("PATH", parsed.GetValue(path)!), ReadKey(parsed.GetValue(key)), parsed.GetValue(json), cancellation));
         return command;
     }
 
@@ -65,19 +64,16 @@ internal static class BackupVerifyCommand
         BackupDirectory directory;
         try
         {
-            directory = await BackupDirectory.OpenAsync(new PhysicalFileSystem(), path, cancellation);
+            directory = await BackupDirectory.OpenAsync(BackupLocation.Places.ForReading(path), cancellation);
+            if (directory.Backups.Count == 0)
+                throw new CommandLineException(ExitCode.Failed, $"{path} has no backups");
+            using var progress = Console.IsErrorRedirected ? null : new Progress();
+            directory = await directory.VerifyAllAsync(
+                master, (read, all) => progress?.Report($"{Cell.ShortBytes(read)} of {Cell.ShortBytes(all)} ({100 * read / all} %)"), cancellation);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             throw new CommandLineException(ExitCode.Failed, e.Message.TrimEnd('.'), e);
-        }
-
-        if (directory.Backups.Count == 0)
-            throw new CommandLineException(ExitCode.Failed, $"{path} has no backups");
-        using (var progress = Console.IsErrorRedirected ? null : new Progress())
-        {
-            directory = await directory.VerifyAllAsync(
-                master, (read, all) => progress?.Report($"{Cell.ShortBytes(read)} of {Cell.ShortBytes(all)} ({100 * read / all} %)"), cancellation);
         }
 
         var damaged = directory.Backups.Where(b => b.Problem is not null).ToList();

@@ -4,7 +4,6 @@ using System.Net.Sockets;
 using System.Text;
 using RaftKv.AspNetCore.Http;
 using RaftKv.Engine.Encryption;
-using RaftKv.Engine.Io;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Settings;
@@ -111,7 +110,7 @@ internal static class RestoreCommand
     private static async Task<ChosenBackup> OpenAsync(
         Target target, string source, (string? Cluster, DateTimeOffset? Until) wanted, MasterKey? master, CancellationToken cancellation)
     {
-        var directory = await BackupDirectory.OpenAsync(new PhysicalFileSystem(), LocalPath.Resolve("DIR", source), cancellation);
+        var directory = await BackupDirectory.OpenAsync(BackupLocation.Places.ForReading(BackupLocation.Resolve("DIR", source)), cancellation);
         var options = new RestoreOptions { Tenants = target.Tenants, At = wanted.Until, FromCluster = wanted.Cluster };
         return await new BackupChoice(directory, options, "--at", "--from-cluster").OpenAsync(master, cancellation);
     }

@@ -64,7 +64,7 @@ internal sealed class SimulatedArchive
         cut.KeepKeys(instead: _cut?.Id ?? 0);
         _cut = new(cut);
         using var merged = new MemoryStream();
-        using var chain = await BackupChain.OpenAsync(_files, _chain, null, CancellationToken.None);
+        using var chain = await BackupChain.OpenAsync(new DirectoryPlace(_files, Home), _chain, null, CancellationToken.None);
         try
         {
             var summary = await chain.CopyToAsync(merged, [], null, CancellationToken.None);

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting.Backup;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Backup;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
@@ -96,7 +97,7 @@ public sealed class ArchiveKeeperTests
     public async Task The_rate_limits_full_backups_and_increments()
     {
         var keeper = new ArchiveKeeper(
-            new(Home, TimeSpan.FromDays(1), TimeSpan.FromDays(7)) { MaxBytesPerSecond = 1_000_000 }, _files, "n1", Backup(1), _log);
+            new(Home, TimeSpan.FromDays(1), TimeSpan.FromDays(7)) { MaxBytesPerSecond = 1_000_000 }, new(_files), "n1", Backup(1), _log);
         for (var i = 0; i < 2; i++)
         {
             _cuts.Put(0, [(byte)i], new byte[5_000_000]);
@@ -123,7 +124,7 @@ public sealed class ArchiveKeeperTests
                 stop.Cancel();
         };
         _cuts.Put(0, "key"u8.ToArray(), [1]);
-        await new ArchiveKeeper(new(Home, TimeSpan.FromDays(1), TimeSpan.FromDays(7)), _files, "n1", Backup(1), _log).RunAsync(stop.Token);
+        await new ArchiveKeeper(new(Home, TimeSpan.FromDays(1), TimeSpan.FromDays(7)), new(_files), "n1", Backup(1), _log).RunAsync(stop.Token);
         Assert.Equal([TimeSpan.FromMinutes(1), TimeSpan.FromDays(1)], attempts.Zip(attempts.Skip(1), (a, b) => b - a));
         Assert.Matches("the archive in /archive gets a backup every 1 days?, and keeps each restore point for 7 days", _log.Lines[0]);
     }
@@ -259,11 +260,11 @@ public sealed class ArchiveKeeperTests
             BeforeSync = synced.Add,
             BeforeSyncDirectory = _ => throw new IOException("Incorrect function.", unchecked((int)0x80070001)),
         };
-        BackupFile.CreateDirectory(files, Share);
+        DirectoryPlace.Create(files, Share);
         for (var run = 0; run < 4; run++)
         {
             _clock.Advance(TimeSpan.FromHours(1));
-            await AddAsync(new ArchiveKeeper(new(Share, TimeSpan.FromMinutes(1), TimeSpan.FromMinutes(1)), files, "n1", Backup(1), _log));
+            await AddAsync(new ArchiveKeeper(new(Share, TimeSpan.FromMinutes(1), TimeSpan.FromMinutes(1)), new(files), "n1", Backup(1), _log));
         }
 
         Assert.Empty(_log.Lines);
@@ -342,7 +343,7 @@ public sealed class ArchiveKeeperTests
         for (var run = 0; run < 5; run++)
         {
             _clock.Advance(TimeSpan.FromDays(7));
-            await AddAsync(new(new(Home, TimeSpan.FromDays(7), TimeSpan.FromDays(14)), _files, "n1", Backup(1), _log));
+            await AddAsync(new(new(Home, TimeSpan.FromDays(7), TimeSpan.FromDays(14)), new(_files), "n1", Backup(1), _log));
         }
 
         Assert.Equal(3, (await OpenAsync()).Moments.Count);
@@ -403,8 +404,8 @@ public sealed class ArchiveKeeperTests
         for (var seed = 1ul; seed <= 20; seed++)
         {
             var files = new SimulatedFileSystem(Home);
-            BackupFile.CreateDirectory(files, $"{Home}/new/backups");
-            var (path, _) = await BackupFile.CreateAsync(files, $"{Home}/new/backups", "operator", 0, async stream =>
+            DirectoryPlace.Create(files, $"{Home}/new/backups");
+            var (path, _) = await BackupFiles.CreateAsync(files, $"{Home}/new/backups", async stream =>
             {
                 var header = default(BackupHeader);
                 await Backup(1).WriteAsync(stream, new(), h => header = h, default, default);
@@ -418,7 +419,7 @@ public sealed class ArchiveKeeperTests
     public async Task Nodes_clusters_and_operators_share_a_directory()
     {
         var options = new BackupOptions();
-        await BackupFile.CreateAsync(_files, Home, "operator", 0, async stream =>
+        await BackupFiles.CreateAsync(_files, Home, async stream =>
         {
             var header = default(BackupHeader);
             await Backup(1).WriteAsync(stream, options, h => header = h, default, default);
@@ -502,7 +503,7 @@ public sealed class ArchiveKeeperTests
     private ClusterBackup Backup(ulong cluster) => new(_cuts, cluster, null, _clock);
 
     private ArchiveKeeper Keeper(string node, string directory = Home, TimeSpan? keep = null, ulong cluster = 1) =>
-        new(new(directory, TimeSpan.FromMinutes(1), keep ?? TimeSpan.FromDays(7)), _files, node, Backup(cluster), _log);
+        new(new(directory, TimeSpan.FromMinutes(1), keep ?? TimeSpan.FromDays(7)), new(_files), node, Backup(cluster), _log);
 
     /// <summary>Changes a key, and adds a moment a minute later.</summary>
     private async Task AddAsync(ArchiveKeeper keeper)

@@ -117,7 +117,7 @@ public sealed class BackupChoiceTests : IDisposable
         await using var cut = await _cuts.OpenAsync(default);
         var header = new BackupHeader { Id = Guid.NewGuid(), Cluster = "1", Time = cut.Time, ClusterTime = cut.Time, Needs = 2 };
         header = change?.Invoke(header) ?? header;
-        var (path, _) = await BackupFile.CreateAsync(new PhysicalFileSystem(), _home, "test", 0, async stream =>
+        var (path, _) = await BackupFiles.CreateAsync(new PhysicalFileSystem(), _home, async stream =>
         {
             await new CutWriter(cut, _clock) { Since = header.Previous is null ? null : _last?.Cut }.WriteAsync(stream, header, master, default);
             return header;

@@ -261,7 +261,7 @@ public sealed class BackupDirectoryTests : IDisposable
             Id = Guid.NewGuid(), Previous = previous, Cluster = "1", Time = cut.Time, Needs = 2,
             ClusterTime = hasClusterTime ? cut.ClusterTime : null,
         };
-        await BackupFile.CreateAsync(new PhysicalFileSystem(), _home, "test", 0, async stream =>
+        await BackupFiles.CreateAsync(new PhysicalFileSystem(), _home, async stream =>
         {
             await new CutWriter(cut, _clock) { Since = since }.WriteAsync(stream, header, null, default);
             return header;
@@ -276,7 +276,7 @@ public sealed class BackupDirectoryTests : IDisposable
         cuts.Put(0, "key"u8.ToArray(), [1, 2, 3]);
         var backup = new ClusterBackup(cuts, cluster, null, _clock);
         var header = default(BackupHeader);
-        var (path, _) = await BackupFile.CreateAsync(new PhysicalFileSystem(), _home, "test", 0, async stream =>
+        var (path, _) = await BackupFiles.CreateAsync(new PhysicalFileSystem(), _home, async stream =>
         {
             await backup.WriteAsync(stream, new(), h => header = h, default, default);
             return header!;

@@ -305,7 +305,7 @@ public sealed class BackupOfHashesTests
         await using var cut = await cuts.OpenAsync(default);
         var header = new BackupHeader { Id = Guid.NewGuid(), Previous = _last?.Id, Cluster = "1", Time = cut.Time, Needs = FeatureLevel.Current };
         var summary = default(BackupSummary);
-        await BackupFile.CreateAsync(_files, Home, "test", 0, async stream =>
+        await BackupFiles.CreateAsync(_files, Home, async stream =>
         {
             (summary, _) = await new CutWriter(cut, TimeProvider.System) { Since = _last?.Cut }.WriteAsync(stream, header, null, default);
             return header;

@@ -33,7 +33,7 @@ public partial class SettingsTableTests
     public void Every_option_of_a_node_is_a_setting_of_serve() =>
         Assert.Equal(
             typeof(RaftKvOptions).GetProperties().Select(p => p.Name)
-                .Where(name => name is not (nameof(RaftKvOptions.Commands) or nameof(RaftKvOptions.MasterKey))).Order(),
+                .Where(name => name is not (nameof(RaftKvOptions.Commands) or nameof(RaftKvOptions.MasterKey) or "BackupStores")).Order(),
             Setting.All.Where(IsOption).Select(s => s.Property).Order());
 
     [Fact]

@@ -1,0 +1,56 @@
+using RaftKv.Engine.Io;
+
+namespace RaftKv.Hosting.Backup;
+
+/// <summary>
+/// A directory, or a prefix in an object store, with files that never change. <see cref="BackupPlaces"/> opens one. Thread-safe.
+/// Invariant: a file has its name only when it is complete and durable (<c>BackupPlaceTests</c>).
+/// Invariant: a store that does not answer is never an empty one: each call throws <see cref="BackupStoreException"/> (<c>BucketPlaceTests</c>).
+/// </summary>
+internal interface IBackupPlace
+{
+    /// <summary>The path or the URL. It has no credentials.</summary>
+    string Location { get; }
+
+    /// <summary>True if the last file or the free space shows that the place takes no more files.</summary>
+    bool IsFull { get; }
+
+    /// <summary>Returns the path or the URL of a file. It equals <see cref="Location"/> if the place is that single file.</summary>
+    string PathOf(string name);
+
+    /// <summary>Returns all files in ordinal order, without subdirectories. A store needs a request for each thousand.</summary>
+    /// <exception cref="IOException">The directory or the bucket is missing, or cannot be read.</exception>
+    Task<IReadOnlyList<ListedFile>> ListAsync(CancellationToken cancellationToken);
+
+    /// <summary>Opens a file for asynchronous reads from front to back. A store is read range by range, and no connection stays open.</summary>
+    /// <param name="file">The file.</param>
+    /// <param name="sharers">Number of open files that share the memory for ranges.</param>
+    /// <exception cref="IOException">The file is missing or cannot be read. A read can throw this too.</exception>
+    Stream OpenRead(ListedFile file, int sharers = 1);
+
+    /// <summary>Creates a whole file if its name is free, and returns its length.</summary>
+    /// <remarks>
+    /// A failed call leaves no file, or the complete one if only the answer of a store was lost. A store checks the name atomically; a
+    /// directory checks it just before the rename.
+    /// </remarks>
+    /// <param name="name">Name of the file.</param>
+    /// <param name="write">Writes the content, with asynchronous calls.</param>
+    /// <param name="cancellationToken">Ends the call.</param>
+    /// <exception cref="NameTakenException">A file has the name, and stays as it is.</exception>
+    /// <exception cref="DiskFullException">The place is full.</exception>
+    /// <exception cref="IOException">The place is missing or has failed.</exception>
+    Task<long> CreateAsync(string name, Func<Stream, Task> write, CancellationToken cancellationToken);
+
+    /// <summary>Deletes a file durably, if it exists.</summary>
+    Task DeleteAsync(string name, CancellationToken cancellationToken);
+}
+
+/// <summary>An object store has not answered, or has refused a request. This says nothing about its files.</summary>
+internal sealed class BackupStoreException(string message) : IOException(message)
+{
+    /// <summary>True if the same request can succeed soon.</summary>
+    public bool IsTransient { get; init; }
+}
+
+/// <summary>A file was not created, because another one has its name.</summary>
+internal sealed class NameTakenException(string path) : IOException($"{path} exists already");

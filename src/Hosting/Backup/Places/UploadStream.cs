@@ -1,0 +1,120 @@
+using RaftKv.Engine.Budgets;
+using RaftKv.Hosting.Settings;
+
+namespace RaftKv.Hosting.Backup;
+
+/// <summary>
+/// Writes an object, which appears with <see cref="CompleteAsync"/>. One part is filled while the one before is sent. A short object takes a
+/// single request.
+/// Invariant: memory has at most two short parts; longer ones wait in files (<c>BucketPlaceTests</c>).
+/// </summary>
+internal sealed class UploadStream(
+    StoreRequests requests, BackupUrl url, UploadParts parts, string? spoolDirectory, MemoryBudget? memory, CancellationToken cancellation)
+    : ObjectStream
+{
+    /// <summary>Length up to which the first buffer grows in steps. Most increments are shorter.</summary>
+    private const int SmallBytes = 256 << 10;
+
+    /// <summary>Time for discarding the parts of a failed upload. A node that stops waits for it.</summary>
+    private static readonly TimeSpan AbortTime = TimeSpan.FromSeconds(2);
+
+    private readonly CancellationTokenSource _ended = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+    private Stream _filled = new MemoryStream(), _sent = new MemoryStream();
+    private Task _sending = Task.CompletedTask;
+    private ObjectUpload? _upload;
+    private int _part;
+    private long _borrowed;
+
+    public override bool CanWrite => true;
+
+    public override long Length => Offset;
+
+    public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
+    {
+        while (!buffer.IsEmpty)
+        {
+            if (_filled.Length == parts.BytesOf(_part))
+                await BeginNextPartAsync(cancellationToken).ConfigureAwait(false);
+            var count = (int)Math.Min(buffer.Length, parts.BytesOf(_part) - _filled.Length);
+            if (Offset + count > SmallBytes && _filled is MemoryStream small && small.Capacity < parts.ShortBytes)
+            {
+                small.Capacity = parts.ShortBytes;
+                memory?.Add(MemoryPart.Backups, parts.ShortBytes);
+                _borrowed += parts.ShortBytes;
+            }
+
+            await _filled.WriteAsync(buffer[..count], cancellationToken).ConfigureAwait(false);
+            buffer = buffer[count..];
+            Offset += count;
+        }
+    }
+
+    /// <summary>Sends the rest, and creates the object if its name is free.</summary>
+    public async Task CompleteAsync()
+    {
+        if (_part == 0)
+        {
+            _filled.Position = 0;
+            await SendAsync(Length, (client, token) => client.PutAsync(url.Bucket, url.Key, _filled, token)).ConfigureAwait(false);
+            return;
+        }
+
+        await _sending.ConfigureAwait(false);
+        await SendPartAsync(_filled).ConfigureAwait(false);
+        // S3 can take minutes to join the parts of a long object.
+        await SendAsync(Length / 1000, (client, token) => client.CompleteAsync(_upload!, token)).ConfigureAwait(false);
+        _upload = null;
+    }
+
+    /// <summary>Discards an upload that is not complete.</summary>
+    public override async ValueTask DisposeAsync()
+    {
+        await _ended.CancelAsync().ConfigureAwait(false);
+        await _sending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        memory?.Add(MemoryPart.Backups, -_borrowed);
+        if (_upload is { } upload)
+        {
+            using var patience = new CancellationTokenSource(AbortTime);
+            await requests.SendAsync(url.ToString(), 0, (client, token) => client.AbortAsync(upload, token), patience.Token)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        _ended.Dispose();
+        await _sent.DisposeAsync().ConfigureAwait(false);
+        await _filled.DisposeAsync().ConfigureAwait(false);
+        await base.DisposeAsync().ConfigureAwait(false);
+    }
+
+    private async Task BeginNextPartAsync(CancellationToken cancellationToken)
+    {
+        await _sending.WaitAsync(cancellationToken).ConfigureAwait(false);
+        var full = _filled;
+        (_filled, _sent) = (_part + 1 >= parts.ShortCount && _sent is MemoryStream ? CreateSpool() : _sent, full);
+        _filled.SetLength(0);
+        _part++;
+        // The SDK computes checksums before its first wait.
+        _sending = Task.Run(() => SendPartAsync(full), CancellationToken.None);
+    }
+
+    private Task SendPartAsync(Stream content) => SendAsync(content.Length, async (client, token) =>
+    {
+        _upload ??= new(url.Bucket, url.Key, await client.BeginUploadAsync(url.Bucket, url.Key, token).ConfigureAwait(false), []);
+        content.Position = 0;
+        _upload.Parts.Add(await client.PutPartAsync(_upload, content, token).ConfigureAwait(false));
+    });
+
+    private Task SendAsync(long bytes, Func<IObjectClient, CancellationToken, Task> send) =>
+        requests.SendAsync(url.ToString(), bytes, send, _ended.Token);
+
+    /// <summary>Returns a file without a name, so that a killed process leaves nothing.</summary>
+    private FileStream CreateSpool()
+    {
+        var path = Path.Combine(spoolDirectory ?? Path.GetTempPath(), $"upload-{Guid.NewGuid():N}.tmp");
+        var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.ReadWrite, Share = FileShare.Delete, BufferSize = 0 };
+        if (!OperatingSystem.IsWindows())
+            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+        var spool = new FileStream(path, options);
+        File.Delete(path);
+        return spool;
+    }
+}
