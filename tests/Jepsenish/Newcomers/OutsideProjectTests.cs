@@ -63,7 +63,11 @@ public sealed class OutsideProjectTests(Packages packages)
     [SkippableFact]
     public async Task The_packages_are_complete_and_work_in_a_program_and_as_a_tool()
     {
-        Assert.Empty(packages.Files.Keys.Except(["RaftKv", "RaftKv.AspNetCore", "RaftKv.Caching", "RaftKv.Redis", "RaftKv.Testing", "RaftKv.Tool"]));
+        Assert.Empty(packages.Files.Keys.Except(
+        [
+            "RaftKv", "RaftKv.AspNetCore", "RaftKv.Backup.Azure", "RaftKv.Backup.S3", "RaftKv.Caching", "RaftKv.Redis", "RaftKv.Testing",
+            "RaftKv.Tool",
+        ]));
         foreach (var (name, file) in packages.Files)
             CheckContent(name, file);
 

@@ -24,7 +24,10 @@ public class LayerTests
     [InlineData("src/Caching/RaftKv.Caching.csproj", "../Hosting/RaftKv.Hosting.csproj")]
     [InlineData("src/Redis/RaftKv.Redis.csproj", "../Hosting/RaftKv.Hosting.csproj")]
     [InlineData("src/AspNetCore/RaftKv.AspNetCore.csproj", "../Redis/RaftKv.Redis.csproj")]
-    [InlineData("src/Server/RaftKv.Server.csproj", "../AspNetCore/RaftKv.AspNetCore.csproj")]
+    [InlineData("src/Backup/S3/RaftKv.Backup.S3.csproj", "../../Hosting/RaftKv.Hosting.csproj")]
+    [InlineData("src/Backup/Azure/RaftKv.Backup.Azure.csproj", "../../Hosting/RaftKv.Hosting.csproj")]
+    [InlineData("src/Server/RaftKv.Server.csproj", "../AspNetCore/RaftKv.AspNetCore.csproj", "../Backup/Azure/RaftKv.Backup.Azure.csproj",
+        "../Backup/S3/RaftKv.Backup.S3.csproj")]
     public void A_project_refers_to_the_one_below(string project, params string[] below) =>
         Assert.Equal(below, Regex.Matches(SourceTree.Read(project), "<ProjectReference Include=\"([^\"]+)\"").Select(m => m.Groups[1].Value));
 

@@ -9,7 +9,7 @@ namespace RaftKv.Server.Cli;
 internal static class BackupLocation
 {
     /// <summary>The object stores of the environment.</summary>
-    public static IReadOnlyList<BackupStore> Stores { get; } = [];
+    public static IReadOnlyList<BackupStore> Stores { get; } = EnvironmentStore.Of(Environment.GetEnvironmentVariable);
 
     /// <summary>Opens the results of <see cref="Resolve"/>.</summary>
     public static BackupPlaces Places => new(new PhysicalFileSystem(), Stores);

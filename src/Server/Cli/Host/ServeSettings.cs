@@ -82,7 +82,7 @@ internal sealed class ServeSettings
     /// <summary>Returns the options of the node.</summary>
     /// <exception cref="CommandLineException">A required setting is missing, or a value is not allowed. The message names
     /// the setting.</exception>
-    public RaftKvOptions ToOptions() => Apply(new RaftKvOptions { OwnsProcess = true }, options =>
+    public RaftKvOptions ToOptions() => Apply(new RaftKvOptions { OwnsProcess = true, BackupStores = [.. BackupLocation.Stores] }, options =>
     {
         if (Get("id") is null)
             throw new ArgumentException("--id is missing: the name of this node");

@@ -1,0 +1,101 @@
+using System.Collections.Concurrent;
+using System.Net;
+using System.Runtime.CompilerServices;
+using RaftKv.Hosting;
+
+namespace RaftKv.Tests.Harness.Backup;
+
+/// <summary>An object store in memory for s3:// URLs, with one bucket and three names on a page. Thread-safe.</summary>
+internal sealed class MemoryObjects : IObjectClient
+{
+    private const int PageSize = 3;
+
+    public BackupStore Store => new MemoryBackupStore(this);
+
+    public ConcurrentDictionary<string, byte[]> Objects { get; } = [];
+
+    /// <summary>The parts of unfinished uploads.</summary>
+    public ConcurrentDictionary<string, List<byte[]>> Uploads { get; } = [];
+
+    /// <summary>Called with the name of the method before each request. It can wait, or throw a <see cref="Refusal"/>.</summary>
+    public Func<string, CancellationToken, Task>? BeforeRequest { get; set; }
+
+    public static Exception Refusal(int status, string code) => new HttpRequestException(code, null, (HttpStatusCode)status);
+
+    public async Task<(IReadOnlyList<ListedFile> Files, string? Next)> ListAsync(
+        string bucket, string prefix, string? page, CancellationToken cancellationToken)
+    {
+        await AdmitAsync(cancellationToken);
+        var files = Objects.Where(o => o.Key.StartsWith(prefix, StringComparison.Ordinal) && o.Key.LastIndexOf('/') < prefix.Length)
+            .Where(o => string.CompareOrdinal(o.Key, page) > 0).OrderBy(o => o.Key, StringComparer.Ordinal).Take(PageSize)
+            .Select(o => new ListedFile(o.Key, o.Value.Length, $"{RuntimeHelpers.GetHashCode(o.Value)}")).ToList();
+        return (files, files.Count == PageSize ? files[^1].Name : null);
+    }
+
+    public async Task ReadAsync(string bucket, string key, long offset, Memory<byte> into, CancellationToken cancellationToken)
+    {
+        await AdmitAsync(cancellationToken);
+        (Objects.GetValueOrDefault(key) ?? throw Refusal(404, "NoSuchKey")).AsMemory((int)offset, into.Length).CopyTo(into);
+    }
+
+    public async Task PutAsync(string bucket, string key, Stream content, CancellationToken cancellationToken)
+    {
+        await AdmitAsync(cancellationToken);
+        Add(key, BytesOf(content));
+    }
+
+    public async Task<string> BeginUploadAsync(string bucket, string key, CancellationToken cancellationToken)
+    {
+        await AdmitAsync(cancellationToken);
+        var id = Guid.NewGuid().ToString();
+        Uploads[id] = [];
+        return id;
+    }
+
+    public async Task<string> PutPartAsync(ObjectUpload upload, Stream content, CancellationToken cancellationToken)
+    {
+        await AdmitAsync(cancellationToken);
+        Uploads[upload.Id].Add(BytesOf(content));
+        return "receipt";
+    }
+
+    public async Task CompleteAsync(ObjectUpload upload, CancellationToken cancellationToken)
+    {
+        await AdmitAsync(cancellationToken);
+        Add(upload.Key, [.. Uploads[upload.Id].SelectMany(part => part)]);
+        Uploads.TryRemove(upload.Id, out _);
+    }
+
+    public async Task AbortAsync(ObjectUpload upload, CancellationToken cancellationToken)
+    {
+        await AdmitAsync(cancellationToken);
+        Uploads.TryRemove(upload.Id, out _);
+    }
+
+    public async Task DeleteAsync(string bucket, string key, CancellationToken cancellationToken)
+    {
+        await AdmitAsync(cancellationToken);
+        Objects.TryRemove(key, out _);
+    }
+
+    public (int Status, string? Code)? FindRefusal(Exception failure) =>
+        failure is HttpRequestException { StatusCode: { } status } ? ((int)status, failure.Message) : null;
+
+    private static byte[] BytesOf(Stream content)
+    {
+        var bytes = new byte[content.Length];
+        content.ReadExactly(bytes);
+        return bytes;
+    }
+
+    private void Add(string key, byte[] content)
+    {
+        if (!Objects.TryAdd(key, content))
+            throw Refusal(412, "PreconditionFailed");
+    }
+
+    private Task AdmitAsync(CancellationToken cancellationToken, [CallerMemberName] string request = "") =>
+        BeforeRequest?.Invoke(request, cancellationToken) ?? Task.CompletedTask;
+
+    private sealed class MemoryBackupStore(MemoryObjects objects) : BackupStore("s3", () => objects);
+}
