@@ -140,7 +140,14 @@ groups:
         expr: raftkv_backup_age_seconds > 900
         labels: { severity: warning }
         annotations:
-          summary: 'The newest backup in the archive of {{ $labels.instance }} is {{ $value | humanizeDuration }} old'
+          summary: 'The newest backup in the archive is {{ $value | humanizeDuration }} old, as {{ $labels.instance }} sees it'
+
+      # Backups outside an archive count too. Raise the limit if you make them less often than daily.
+      - alert: RaftKvNoDailyBackup
+        expr: min(raftkv_backup_newest_age_seconds) > 26 * 3600
+        labels: { severity: warning }
+        annotations:
+          summary: 'The newest restore point of the cluster is {{ $value | humanizeDuration }} old'
 
       # Errors of clients, such as a wrong type, do not count.
       - alert: RaftKvRequestsFail

@@ -181,6 +181,7 @@ tests:
       - { series: 'raftkv_tenant_elements', values: 89x20 91x70 }
       - { series: 'raftkv_tenant_limit{raftkv_quota="elements"}', values: 100x91 }
       - { series: 'raftkv_backup_age_seconds', values: 900x20 901x70 }
+      - { series: 'raftkv_backup_newest_age_seconds', values: 93600x20 93601x70 }
       - { series: 'raftkv_request_duration_seconds_count{error_type="WRONGTYPE"}', values: 0+60x91 }
       - { series: 'raftkv_request_duration_seconds_count{error_type="503"}', values: 0x20 0+60x70 }
       - { series: 'db_client_operation_duration_seconds_count{db_system_name="raftkv", error_type="UnavailableException"}', values: 0x20 0+60x70 }
@@ -208,6 +209,7 @@ tests:
           - { labels: '{alertname="RaftKvTenantNearByteQuota"}', value: 1 }
           - { labels: '{alertname="RaftKvTenantNearElementQuota"}', value: 1 }
           - { labels: '{alertname="RaftKvOldBackup"}', value: 1 }
+          - { labels: '{alertname="RaftKvNoDailyBackup"}', value: 1 }
           - { labels: '{alertname="RaftKvRequestsFail"}', value: 1 }
           - { labels: '{alertname="RaftKvEmbeddedCallsFail"}', value: 1 }
           - { labels: '{alertname="RaftKvTooManySeries"}', value: 1 }

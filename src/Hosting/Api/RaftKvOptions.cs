@@ -501,7 +501,7 @@ public sealed class RaftKvOptions
     /// <summary>Directory that gets a backup of the whole cluster after each interval. Defaults to none.</summary>
     /// <remarks>
     /// The interval is <see cref="ArchiveInterval"/>. The directory must exist, and is best on another disk or machine. Each moment within
-    /// <see cref="ArchiveKeep"/> can be restored. Several nodes can share the directory; each keeps its own backups. If it cannot be written,
+    /// <see cref="ArchiveKeep"/> can be restored. Set it on all nodes: of those that share the directory, one writes. If it cannot be written,
     /// the node logs the reason and serves its clients as before.
     /// </remarks>
     [Setting(

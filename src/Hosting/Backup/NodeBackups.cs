@@ -24,6 +24,9 @@ internal sealed class NodeBackups(
     /// <summary>Opens directories, and URLs of the node's stores.</summary>
     public BackupPlaces Places => new(files, node.BackupStores) { Memory = link.FindNode()?.Runtime.Memory, SpoolDirectory = node.DataDirectory };
 
+    /// <summary>Knows the archives and the newest restore point of the cluster.</summary>
+    public BackupRegistry Registry { get; } = new(tenants.Catalogue, link, node);
+
     /// <summary>Reads the key that encrypts backups. Call it when the node starts.</summary>
     public void ReadMasterKey() => _master = node.ReadMasterKey();
 
@@ -36,7 +39,10 @@ internal sealed class NodeBackups(
             throw stopping.IsCancellationRequested ? new UnavailableException(UnavailableCause.Stopping, "This node has stopped.")
                 : new UnavailableException(UnavailableCause.NoLeader, "This node has not started yet.");
         var cluster = await tenants.Catalogue.FindBackupClusterAsync(cancellationToken).ConfigureAwait(false);
-        return new ClusterBackup(Cuts, cluster, _master, tenants.Catalogue.Clock);
+        return new ClusterBackup(Cuts, cluster, _master, tenants.Catalogue.Clock)
+        {
+            OnDelivered = header => BackupStatus.RecordManualAsync(Registry, RecordedPoint.Of(header), stopping),
+        };
     }
 
     /// <inheritdoc cref="RaftKvNode.RestoreAsync(Stream, RestoreOptions, CancellationToken)"/>

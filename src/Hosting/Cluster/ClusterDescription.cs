@@ -90,6 +90,10 @@ public sealed record ClusterDescription(IReadOnlyList<NodeDescription> Nodes, ui
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public IReadOnlyList<ZoneDescription>? Zones { get; init; }
 
+    /// <summary>The newest restore point and the archive; null while a node starts, and until an upgrade from 0.4 is complete.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public BackupDescription? Backups { get; init; }
+
     /// <summary>The check of the answering node's stored data; null if it is switched off.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public ScrubDescription? Scrub { get; init; }

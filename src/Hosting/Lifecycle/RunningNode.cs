@@ -199,6 +199,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             Zones = ZoneDescription.ListOf(runtime.Groups, members, runtime.Meta.Configuration,
                 node => runtime.IsConnected(node) && (runtime.ProblemOf(node) is null || runtime.LacksOnlyMemory(node))),
             Memory = MemoryDescription.Of(runtime.Memory),
+            Backups = _node.Backups.Registry.Describe(),
             Scrub = _scrubber is { BytesPerSecond: > 0 } scrubber
                 ? new ScrubDescription
                 {
@@ -292,6 +293,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         [
             new LimitsKeeper(_node.Catalogue, _node.Tenants.Databases, _node.Limiters, Runtime),
             _refusedTenants,
+            _node.Backups.Registry,
             new GroupKeeper(_node.Groups, Open, _node.Routers, _logger),
             _membership,
             new ReplacementKeeper(_node.Members.Records, Open),
@@ -345,7 +347,9 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         var usage = new UsageReader(_node.Tenants.Descriptions, _node.Transactions, metrics.Requests.Tenants, Runtime, Number, _stopping);
         metrics.Certificates["peers"] = () => Open.Security?.CertificateExpires;
         metrics.Observe(Runtime, Number, usage, _node.Files, _node.Options.DataDirectory);
-        metrics.ObserveArchive(() => _archive is { } archive ? ((long)archive.Age.TotalSeconds, archive.State.Bytes, archive.State.Failures) : null);
+        metrics.ObserveBackups(
+            _node.Backups.Registry.Describe,
+            () => _archive is { } archive ? ((long)archive.Age.TotalSeconds, archive.State.Bytes, archive.State.Failures) : null);
         metrics.Observe(_scrubber);
         metrics.Observe(Runtime.Memory);
     }
@@ -359,7 +363,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             try
             {
                 var backups = await _node.Backups.OpenAsync(_stopping).ConfigureAwait(false);
-                _archive = new ArchiveKeeper(options, _node.Backups.Places, _node.Name, backups, _loggers.CreateLogger<ArchiveKeeper>());
+                _archive = new(options, _node.Backups.Places, _node.Name, backups, _loggers.CreateLogger<ArchiveKeeper>(), _node.Backups.Registry);
             }
             catch (Exception e) when (e is RaftKvException or OperationCanceledException)
             {

@@ -110,17 +110,20 @@ internal sealed class NodeMetrics : IDisposable
             Observe(name, unit, description, () => usage.Latest.Tenants.SelectMany(read));
     }
 
-    /// <summary>Adds the instruments of the node's archive.</summary>
-    /// <param name="read">Returns age in seconds, length in bytes and failures; null without an archive.</param>
-    public void ObserveArchive(Func<(long Age, long Bytes, long Failures)?> read)
+    /// <summary>Adds the instruments of backups.</summary>
+    /// <param name="cluster">Returns the backups of the cluster; null if they are not known.</param>
+    /// <param name="own">Returns age in seconds, length in bytes and failures of the node's archive; null without one.</param>
+    public void ObserveBackups(Func<BackupDescription?> cluster, Func<(long Age, long Bytes, long Failures)?> own)
     {
-        Observe("raftkv.backup.age", "s", "Time since the newest moment that the node's archive can restore.", () => Values(a => a.Age));
-        Observe("raftkv.backup.bytes", "By", "Length of the backups in the node's archive.", () => Values(a => a.Bytes));
+        Observe("raftkv.backup.age", "s", "Time since the newest restore point of the node's archive, or of the cluster's if the node has none.",
+            () => ValueOf(own()?.Age ?? cluster()?.ArchiveAgeSeconds));
+        Observe("raftkv.backup.newest.age", "s", "Time since the cluster's newest restore point, in an archive or outside.",
+            () => ValueOf(cluster()?.AgeSeconds));
+        Observe("raftkv.backup.bytes", "By", "Length of the backups in the node's archive.", () => ValueOf(own()?.Bytes));
         Meter.CreateObservableCounter(
-            "raftkv.backup.failures", () => Values(a => a.Failures), "{backup}", "Backups that could not be added to the node's archive.");
+            "raftkv.backup.failures", () => ValueOf(own()?.Failures), "{backup}", "Backups that could not be added to the node's archive.");
 
-        IEnumerable<Measurement<long>> Values(Func<(long Age, long Bytes, long Failures), long> select) =>
-            read() is { } archive ? [new(select(archive))] : [];
+        static IEnumerable<Measurement<long>> ValueOf(long? value) => value is { } known ? [new(known)] : [];
     }
 
     /// <summary>Adds the instruments of the memory budget.</summary>

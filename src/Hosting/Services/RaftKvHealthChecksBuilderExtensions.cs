@@ -69,6 +69,30 @@ public static class RaftKvHealthChecksBuilderExtensions
             tags));
     }
 
+    /// <summary>
+    /// Adds the health check <c>raftkv-backups</c>, which is degraded while the cluster has no recent restore point, or its archive has a problem.
+    /// It needs a node, with or without an archive of its own.
+    /// </summary>
+    /// <remarks>Use it for alerts. Keep it out of readiness probes, because it is degraded in all instances at once.</remarks>
+    /// <param name="builder">Result of <c>services.AddHealthChecks()</c>.</param>
+    /// <param name="maxAge">
+    /// Maximum age of the newest restore point. Defaults to 26 h without an archive. An archive always counts as late after two intervals and 10 min.
+    /// </param>
+    /// <param name="tags">Tags by which the endpoints of the application choose their checks.</param>
+    /// <exception cref="ArgumentOutOfRangeException"><paramref name="maxAge"/> is not positive.</exception>
+    public static IHealthChecksBuilder AddRaftKvBackups(this IHealthChecksBuilder builder, TimeSpan? maxAge = null, params IEnumerable<string> tags)
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        if (maxAge <= TimeSpan.Zero)
+            throw new ArgumentOutOfRangeException(nameof(maxAge), maxAge, "The maximum age of a restore point must be positive.");
+        return builder.Add(new HealthCheckRegistration(
+            "raftkv-backups",
+            provider => provider.GetService<RaftKvNode>() is null && provider.GetService<RaftKvClient>() is { } client
+                ? new ClientHealthCheck(client, []) : new BackupsHealthCheck(provider.GetRequiredService<RaftKvNode>(), maxAge),
+            failureStatus: null,
+            tags));
+    }
+
     private static IHealthCheck CreateProbe(IServiceProvider services, bool isForLoadBalancer)
     {
         var settings = services.GetServices<IConfiguration>().SelectMany(SettingsSource.FindIn);

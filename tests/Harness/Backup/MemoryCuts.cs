@@ -211,6 +211,12 @@ internal sealed class MemoryCuts(TimeProvider clock) : IClusterCuts
             return new(cuts.HasDigests ? digest : default(KeysDigest?));
         }
 
+        public void ForgetKeys(ulong earlier)
+        {
+            lock (cuts._gate)
+                cuts._kept.Remove(earlier);
+        }
+
         public void KeepKeys(ulong instead)
         {
             lock (cuts._gate)

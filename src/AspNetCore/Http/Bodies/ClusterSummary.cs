@@ -14,6 +14,9 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
     /// <summary>Part of a quota, in percent, from which a tenant is reported.</summary>
     private const int NearlyFull = 90;
 
+    /// <summary>The age of the newest restore point; null if the node does not know the backups.</summary>
+    public string? Backups { get; init; }
+
     public static ClusterSummary Of(ClusterDescription cluster, ReadinessDescription readiness, LiveDetails? details = null)
     {
         if (readiness.AwaitsFounders)
@@ -35,6 +38,7 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
                 ?? string.Join("; ", readiness.Groups.Select(g => Text($"group {g.Id}: {g.Reason}")))}"));
         if (ZoneSummary.DescribeMissingZones(cluster) is { } missingZones)
             problems.Add(new(missingZones));
+        problems.AddRange((cluster.Backups?.ProblemsBeside(cluster.Nodes) ?? []).Select(problem => new ClusterProblem($"Backups: {problem}.")));
         if (details is not null)
             problems.AddRange(Of(details));
         var isServing = groups.Count > 0 && stopped.Count == 0 && quorums.CanCommit && quorums.Halted.Count == 0
@@ -46,7 +50,10 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
             nodes += $" One failure {risk}.";
         if (isServing && ZoneSummary.DescribeRisk(cluster) is { } zoneRisk)
             nodes += $" {zoneRisk}";
-        return new ClusterSummary(HeadlineOf(quorums), nodes, problems, isServing);
+        return new ClusterSummary(HeadlineOf(quorums), nodes, problems, isServing)
+        {
+            Backups = cluster.Backups is { } backups ? $"Backups: {backups.Summarize()}." : null,
+        };
     }
 
     /// <summary>The founding needs all first members, not a majority, and there is no data to recover yet.</summary>

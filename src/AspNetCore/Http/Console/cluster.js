@@ -20,7 +20,8 @@ function showSummary({ summary, load, node, cluster }) {
   showState(summary.isServing ? summary.problems.length === 0 ? 'good' : 'impaired' : 'bad', summary.headline,
     ...gone, `${summary.nodes} `, make('br'), load.connections ? `${plural(load.connections, 'Redis client')}, ` : '',
     make('b', {}, number.format(rate.count)), `${rate.count === 1 ? ' request' : ' requests'}${rate.isLow ? ' in the last minute' : '/s'}`,
-    ...(p99 === null ? [] : [', p50 ', make('b', {}, duration(p50)), ', p99 ', make('b', {}, duration(p99))]), '.')
+    ...(p99 === null ? [] : [', p50 ', make('b', {}, duration(p50)), ', p99 ', make('b', {}, duration(p99))]), '.',
+    ...(summary.backups ? [make('br'), summary.backups] : []))
   const problems = summary.problems.map(p => make('div', { className: 'problem' }, ...describeProblem(p)))
   const rest = problems.splice(5)
   if (rest.length)

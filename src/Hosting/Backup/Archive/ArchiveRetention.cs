@@ -22,12 +22,21 @@ internal sealed partial class ArchiveRetention(ArchiveOptions options, ClusterBa
     private readonly long _startedAt = backup.Clock.GetTimestamp();
     private HashSet<string> _unreadable = [];
 
-    /// <summary>Why the last attempt has left expired backups; null if it has not.</summary>
-    public string? Problem { get; private set; }
+    /// <summary>Why the last attempt has left expired backups; null if it has not. A new reason is logged.</summary>
+    public string? Problem
+    {
+        get;
+        set
+        {
+            if (value is not null && value != field)
+                LogNotRemoved(logger, options.Directory, value);
+            field = value;
+        }
+    }
 
     /// <summary>Removes the expired chains, and returns their bytes. A failure of the directory becomes the <see cref="Problem"/>.</summary>
     /// <param name="directory">The archive's directory.</param>
-    /// <param name="own">The moments that this node has written.</param>
+    /// <param name="own">The moments of this node and of the writers before it.</param>
     /// <param name="continued">Id of the backup that the next increment continues; null if there is none.</param>
     /// <param name="stalled">Age of the newest moment if the disk is full; otherwise null.</param>
     /// <param name="cancellationToken">Ends the call.</param>
@@ -35,11 +44,11 @@ internal sealed partial class ArchiveRetention(ArchiveOptions options, ClusterBa
     public async Task<long> RemoveExpiredAsync(
         BackupDirectory directory, List<BackupMoment> own, Guid? continued, TimeSpan? stalled, CancellationToken cancellationToken)
     {
-        await LogUnreadableFilesAsync(directory, cancellationToken).ConfigureAwait(false);
         var removed = 0L;
         string? problem = null;
         try
         {
+            await LogUnreadableFilesAsync(directory, cancellationToken).ConfigureAwait(false);
             foreach (var first in await FindOldFullBackupsAsync(own, stalled, cancellationToken).ConfigureAwait(false))
             {
                 // A chain that a wrong clock has put between others stays as long as its last moment.
@@ -63,8 +72,6 @@ internal sealed partial class ArchiveRetention(ArchiveOptions options, ClusterBa
             problem = e.Message.TrimEnd('.');
         }
 
-        if (problem is not null && problem != Problem)
-            LogNotRemoved(logger, options.Directory, problem);
         Problem = problem;
         return removed;
     }

@@ -18,6 +18,9 @@ internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, MasterKey?
 
     public TimeProvider Clock => clock;
 
+    /// <summary>Gets the header of each backup of all tenants that has reached its stream or its place.</summary>
+    public Func<BackupHeader, Task>? OnDelivered { get; init; }
+
     /// <summary>Writes a full backup to a stream. If it fails on the way, the stream ends with the reason.</summary>
     /// <param name="stream">Gets the backup. It stays open.</param>
     /// <param name="options">Options of the backup.</param>
@@ -74,6 +77,9 @@ internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, MasterKey?
             (var summary, length) = await writer.WriteAsync(stream, header, master, cancellationToken).ConfigureAwait(false);
             keys = summary.Records - summary.Elements;
         }).ConfigureAwait(false);
+        // The backup is complete, whatever happens to its record.
+        if (options.Tenants.Count == 0 && OnDelivered is not null)
+            await OnDelivered(header).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return new()
         {
             Time = cut.Time, Pause = cut.Pause, Duration = clock.GetElapsedTime(began), Length = length, Keys = keys,

@@ -99,6 +99,9 @@ internal sealed class ClusterCut : IClusterCut
     public void KeepKeys(ulong instead) => _keys = (Id, instead);
 
     /// <inheritdoc/>
+    public void ForgetKeys(ulong earlier) => _keys = (0, earlier);
+
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         if (Interlocked.Exchange(ref _isDisposed, 1) == 0)

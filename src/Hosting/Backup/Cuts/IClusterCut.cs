@@ -64,6 +64,9 @@ internal interface IClusterCut : IAsyncDisposable
     /// </summary>
     /// <param name="instead">An earlier cut whose keys are no longer needed; 0 for none.</param>
     void KeepKeys(ulong instead);
+
+    /// <summary>Frees the kept keys of an earlier cut when this one is disposed, and keeps none.</summary>
+    void ForgetKeys(ulong earlier);
 }
 
 /// <summary>A tenant or one of its databases.</summary>

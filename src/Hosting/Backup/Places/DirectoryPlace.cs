@@ -16,7 +16,7 @@ internal sealed class DirectoryPlace(IFileSystem files, string location) : IBack
     public bool IsFile { get; init; }
 
     /// <summary>
-    /// Name of the temporary file, so that it replaces what a killed process left. The writer creates one file at a time. Null for random names.
+    /// Beginning of the temporary names, by which a writer removes what a killed process left. It creates one file at a time. Null for none.
     /// </summary>
     public string? Writer { get; init; }
 
@@ -58,13 +58,15 @@ internal sealed class DirectoryPlace(IFileSystem files, string location) : IBack
     {
         RequireDirectory();
         var patient = new RetryingFileSystem(files);
-        var (written, path) = (PathOf((Writer ?? Guid.NewGuid().ToString("N")) + Unfinished), PathOf(name));
+        if (Writer is not null)
+            DeleteUnfinished(Writer);
+        // A paused process with the same writer's name can still have its file open, so no temporary name is used twice.
+        var (written, path) = (PathOf($"{Writer}+{Guid.NewGuid():N}{Unfinished}".TrimStart('+')), PathOf(name));
         try
         {
             long length;
             using (var stream = new FileContentStream(patient.Open(written, OpenMode.OpenOrCreate)) { BeforeSync = RequireSpace })
             {
-                stream.SetLength(0);
                 await write(stream).ConfigureAwait(false);
                 stream.Flush();
                 length = stream.Length;
@@ -97,7 +99,17 @@ internal sealed class DirectoryPlace(IFileSystem files, string location) : IBack
         return Task.CompletedTask;
     }
 
-    private static void Discard(RetryingFileSystem from, string path)
+    /// <summary>Deletes the temporary files of a writer, as far as possible. If that writer still runs, its backup fails.</summary>
+    public void DeleteUnfinished(string writer)
+    {
+        foreach (var name in files.List(location).Where(name => name.EndsWith(Unfinished, StringComparison.Ordinal)))
+        {
+            if (name[..^Unfinished.Length].Split('+')[0] == writer)
+                Discard(files, PathOf(name));
+        }
+    }
+
+    private static void Discard(IFileSystem from, string path)
     {
         try
         {

@@ -105,6 +105,10 @@ internal static class StatusCommand
             console.MarkupLine("[yellow]disk:[/] the node that answered is waiting for data from the other nodes");
         else if (cluster.Scrub is { } scrub)
             console.MarkupLine($"{(scrub.DamagedParts > 0 ? "[red]disk:[/]" : "disk:")} {Markup.Escape(Describe(scrub))}");
+        if (cluster.Backups is { } backups)
+            console.MarkupLine($"backups: {Markup.Escape(PrintableText.Of(backups.Summarize()))}");
+        foreach (var problem in cluster.Backups?.ProblemsBeside(cluster.Nodes) ?? [])
+            console.MarkupLine($"[yellow]backups:[/] {Markup.Escape(PrintableText.Of(problem))}");
         foreach (var node in cluster.Nodes.Where(n => n.Problem is not null))
             console.MarkupLine($"[yellow]{Markup.Escape(node.Name)}:[/] {Markup.Escape(PrintableText.Of(node.Problem!))}");
         foreach (var group in all)

@@ -113,6 +113,18 @@ public class TableLayoutTests
     }
 
     [Fact]
+    public void Status_shows_the_age_of_the_newest_restore_point_and_each_problem_once()
+    {
+        var cluster = new ClusterDescription([new("n1", "a:1", true) { Problem = "no mount" }], 1, [])
+        {
+            Backups = new() { AgeSeconds = 600, Problems = ["node n1: no mount", "node n2: [full]"] },
+        };
+        using var text = new StringWriter();
+        StatusCommand.Show(cluster, Console(text, 100));
+        Assert.Matches(@"backups: the newest restore point is 10 min old\s+backups: node n2: \[full]\s+n1: no mount", text.ToString());
+    }
+
+    [Fact]
     public void Status_shows_problems_of_nodes_and_missing_leaders()
     {
         var cluster = new ClusterDescription([new("n1", "a:1", true), new("n2", "b:1", true)
