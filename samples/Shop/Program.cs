@@ -1,6 +1,8 @@
 using System.Threading.RateLimiting;
+using Amazon.S3;
 using Microsoft.AspNetCore.DataProtection;
 using RaftKv.AspNetCore;
+using RaftKv.Backup.S3;
 using RaftKv.Caching;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Jobs;
@@ -23,6 +25,13 @@ else
     // The node, which finds the others by the setting Join, and its port for Redis clients.
     builder.Services.AddRaftKv(builder.Configuration.GetSection("RaftKv"));
     builder.Services.AddRaftKvRedisPort(builder.Configuration["Redis"] ?? "127.0.0.1:6379");
+
+    // With an object store, ArchiveDirectory and RestoreFrom can be s3://BUCKET/PREFIX.
+    if (builder.Configuration.GetSection("S3") is var s3 && s3["Endpoint"] is { Length: > 0 } endpoint)
+    {
+        var config = new AmazonS3Config { ServiceURL = endpoint, AuthenticationRegion = s3["Region"], ForcePathStyle = true, MaxErrorRetry = 1 };
+        builder.Services.AddRaftKv(o => o.BackupStores.Add(new S3BackupStore(new AmazonS3Client(s3["KeyId"], s3["Secret"], config))));
+    }
 }
 
 // The default tenant needs no token at the Redis port. A tenant of its own can have quotas and partitions.
@@ -62,14 +71,15 @@ builder.Services.AddRateLimiter(o =>
             key, new() { TokenLimit = 5, TokensPerPeriod = 1, ReplenishmentPeriod = TimeSpan.FromSeconds(2) })));
 });
 
-builder.Services.AddHealthChecks().AddRaftKv();
+builder.Services.AddHealthChecks().AddRaftKv().AddRaftKvBackups();
 builder.Services.AddExceptionHandler<FailureResponses>();
 builder.Services.AddProblemDetails();
 
 var app = builder.Build();
 app.UseExceptionHandler();
 app.UseRateLimiter();
-app.MapHealthChecks("/health");
+app.MapHealthChecks("/health", new() { Predicate = check => check.Name == "raftkv" });
+app.MapHealthChecks("/health/backups", new() { Predicate = check => check.Name == "raftkv-backups" });
 
 // The console, and the routes for the command raftkv. A service with a login adds RequireAuthorization for its operators.
 if (!isWorker && app.Configuration["OperatorKey"] is { Length: > 0 } operatorKey)

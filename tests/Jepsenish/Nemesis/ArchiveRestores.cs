@@ -55,10 +55,10 @@ internal sealed class ArchiveRestores(RealCluster cluster, string directory, str
     /// </summary>
     public async Task<string?> RestoreLatestAsync(string copy)
     {
-        var before = Directory.GetFiles(ArchiveOf(directory)).Length;
+        var before = Directory.GetFiles(ArchiveOf(directory), "*.raftkv").Length;
         // The next one of each node may have begun already.
         var isThere = await RealTime.Until(
-            () => Task.FromResult(Directory.GetFiles(ArchiveOf(directory)).Length > before + (2 * cluster.Nodes.Count)), Patience);
+            () => Task.FromResult(Directory.GetFiles(ArchiveOf(directory), "*.raftkv").Length > before + cluster.Nodes.Count), Patience);
         return isThere ? await RestoreAsync(cluster.Nodes[0], copy, default) : "the archive has no new backup after everything was healed";
     }
 

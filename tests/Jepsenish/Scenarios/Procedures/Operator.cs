@@ -10,7 +10,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios.Procedures;
 /// The rows of <see cref="ProcedureTests"/>: the steps of the pages in <c>docs/guide</c>. They use only what the operator of an embedded
 /// cluster has: the endpoints of the service, its settings, files and logs, and signals.
 /// </summary>
-internal sealed class Operator(ShopCluster cluster, Customers customers, ShopChecks checks)
+internal sealed partial class Operator(ShopCluster cluster, Customers customers, ShopChecks checks)
 {
     /// <summary>The customers need 4 s for so many orders. A message of the shop that fails for 3 s has used all its attempts.</summary>
     private const int LongOutage = 160;

@@ -1,4 +1,5 @@
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Harness.Backup;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using Xunit;
 using Xunit.Abstractions;
@@ -8,17 +9,17 @@ namespace RaftKv.Tests.Jepsenish.Scenarios.Procedures;
 
 /// <summary>
 /// Follows each procedure of the guide (a row) while customers order at <c>samples/Shop</c>, and then checks each of its services (a column).
-/// A row takes over the cluster of the row before, unless that one has failed or has another tenant. Each row can also run alone.
+/// A row takes over the cluster of the row before, unless that one has failed or has another setup. Each row can also run alone.
 /// </summary>
 [Collection(RealProcesses.Name)]
 [Trait(Tier.Name, Tier.Gate)]
 [TestCaseOrderer("RaftKv.Tests.Jepsenish.Scenarios.Procedures.ProcedureTests+TableOrder", "RaftKv.Tests.Jepsenish")]
 public sealed class ProcedureTests(ProcedureTests.SharedShop shared, ITestOutputHelper output) : IClassFixture<ProcedureTests.SharedShop>
 {
-    private const string Own = "shop", Default = "default";
+    private static readonly Setup Own = new("shop"), Default = new("default"), InBucket = new("shop", HasBucket: true);
 
-    /// <summary>The procedures, each with the tenant in which the shop keeps its data.</summary>
-    private static readonly (string Name, string Tenant, Func<Operator, Task> Follow)[] Rows =
+    /// <summary>The procedures, each with the cluster that it needs.</summary>
+    private static readonly (string Name, Setup Setup, Func<Operator, Task> Follow)[] Rows =
     [
         ("rollback of a tenant", Own, o => o.RollBackAsync()),
         ("full quota of bytes", Own, o => o.ExhaustQuotaAsync("maxBytes", 100)),
@@ -36,6 +37,9 @@ public sealed class ProcedureTests(ProcedureTests.SharedShop shared, ITestOutput
         ("replace a node", Default, o => o.ReplaceNodeAsync()),
         ("scale out", Default, o => o.ScaleOutAsync()),
         ("scale in", Default, o => o.ScaleInAsync()),
+        ("death of the bucket's writer", InBucket, o => o.LoseArchiveWriterAsync()),
+        ("outage of the bucket", InBucket, o => o.LoseStoreForAWhileAsync()),
+        ("recovery from the bucket", InBucket, o => o.RecoverFromBucketAsync()),
     ];
 
     /// <summary>The checks. The ledger comes before any new order, which would wake workers that have missed a restore.</summary>
@@ -59,17 +63,19 @@ public sealed class ProcedureTests(ProcedureTests.SharedShop shared, ITestOutput
     [MemberData(nameof(RowNames))]
     public async Task The_shop_works_after(string procedure)
     {
-        var (_, tenant, follow) = Rows.Single(row => row.Name == procedure);
-        if (shared.Shop?.Cluster.Tenant != tenant)
+        var (_, setup, follow) = Rows.Single(row => row.Name == procedure);
+        Skip.If(setup.HasBucket && ObjectServer.IsMissing(ObjectServer.S3), ObjectServer.HowToInstall);
+        if (shared.Shop?.Cluster.Tenant != setup.Tenant || (shared.Store is not null) != setup.HasBucket)
         {
-            shared.Dispose();
-            var cluster = new ShopCluster(tenant);
+            await shared.DisposeAsync();
+            shared.Store = setup.HasBucket ? await ObjectServer.StartAsync(ObjectServer.S3) : null;
+            var cluster = new ShopCluster(setup.Tenant, shared.Store);
             var customers = new Customers(cluster);
             shared.Shop = (cluster, customers, new ShopChecks(cluster, customers));
             await RunStepAsync(procedure, "the first start", shared.Shop.Value.Checks.OpenShopAsync);
         }
 
-        var shop = shared.Shop.Value;
+        var shop = shared.Shop!.Value;
         await RunStepAsync(
             procedure, "the procedure", () => shop.Customers.OrderDuringAsync(() => follow(new(shop.Cluster, shop.Customers, shop.Checks))));
         foreach (var (name, check) in Columns)
@@ -88,20 +94,29 @@ public sealed class ProcedureTests(ProcedureTests.SharedShop shared, ITestOutput
         catch (Exception e)
         {
             var message = $"row '{row}', {step}: {e.Message}\n{cluster.KeepLogs()}";
-            shared.Dispose();
+            await shared.DisposeAsync();
             throw new XunitException(message, e);
         }
     }
 
+    /// <summary>The tenant with the shop's data, and whether the archive is in an object store.</summary>
+    private sealed record Setup(string Tenant, bool HasBucket = false);
+
     /// <summary>The shop that one row leaves to the next, because a start takes longer than most procedures.</summary>
-    public sealed class SharedShop : IDisposable
+    public sealed class SharedShop : IAsyncLifetime
     {
         internal (ShopCluster Cluster, Customers Customers, ShopChecks Checks)? Shop { get; set; }
 
-        public void Dispose()
+        internal ObjectServer? Store { get; set; }
+
+        public Task InitializeAsync() => Task.CompletedTask;
+
+        public async Task DisposeAsync()
         {
             Shop?.Cluster.Dispose();
-            Shop = null;
+            if (Store is not null)
+                await Store.DisposeAsync();
+            (Shop, Store) = (null, null);
         }
     }
 

@@ -2,6 +2,7 @@ using System.Net;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
+using RaftKv.Tests.Harness.Backup;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using Xunit;
 
@@ -21,7 +22,7 @@ internal sealed class ShopCluster : IDisposable
     private TimeSpan _clockOffset;
     private bool _shouldKeepLogs;
 
-    public ShopCluster(string tenant)
+    public ShopCluster(string tenant, ObjectServer? store = null)
     {
         if (MachineShim.Build(_directory) is not { } library)
         {
@@ -30,7 +31,8 @@ internal sealed class ShopCluster : IDisposable
         }
 
         (Tenant, _clock) = (tenant, new MachineShim(library, Path.Combine(_directory, "clock")));
-        Archive = Directory.CreateDirectory(Path.Combine(_directory, "archive")).FullName;
+        Store = store;
+        Archive = store?.UrlOf(Path.GetFileName(_directory)) ?? Directory.CreateDirectory(Path.Combine(_directory, "archive")).FullName;
         ShopInstance.Install(_directory);
         File.WriteAllText(TokenFile, CreateKey());
     }
@@ -39,6 +41,9 @@ internal sealed class ShopCluster : IDisposable
     public string Tenant { get; }
 
     public string Archive { get; }
+
+    /// <summary>The object store in which all instances keep the archive; null for a directory.</summary>
+    public ObjectServer? Store { get; }
 
     /// <summary>The instances to which customers are sent, by name. One that restarts stays among them. Thread-safe.</summary>
     public ShopInstance[] All => _all;
@@ -194,14 +199,19 @@ internal sealed class ShopCluster : IDisposable
 
     private void Start(ShopInstance instance, ShopInstance[] join)
     {
-        string[] archive = instance.Name == "n1" ? [$"--RaftKv:ArchiveDirectory={Archive}", "--RaftKv:ArchiveInterval=1s"] : [];
+        string[] archive = instance.Name == "n1" || Store is not null ? [$"--RaftKv:ArchiveDirectory={Archive}", "--RaftKv:ArchiveInterval=1s"] : [];
+        string[] store = Store is null ? [] :
+        [
+            $"--S3:Endpoint=http://127.0.0.1:{Store.Port}", "--S3:Region=us-east-1", $"--S3:KeyId={ObjectServer.User}",
+            $"--S3:Secret={ObjectServer.Secret}",
+        ];
         instance.Start(
             join,
             [ShopInstance.OperatorSetting, .. CommonSettings,
                 $"--RaftKv:ClientAddress={instance.ClientAddress}", $"--RaftKv:ClientTokenFile={TokenFile}",
                 $"--RaftKv:ClusterSecretFile={instance.DataDirectory}.secret", $"--RaftKv:KeyFile={instance.DataDirectory}.key",
                 $"--RaftKv:Zone={Zones.GetValueOrDefault(instance.Name)}",
-                "--RaftKv:Groups=4", "--RaftKv:LogSegmentBytes=4MiB", .. archive, .. Settings],
+                "--RaftKv:Groups=4", "--RaftKv:LogSegmentBytes=4MiB", .. archive, .. store, .. Settings],
             _clock);
     }
 
