@@ -498,14 +498,14 @@ public sealed class RaftKvOptions
         Key = "drain", Minimum = 0, Maximum = 3600, Unit = SettingUnit.Seconds, Default = "none")]
     public TimeSpan DrainTime { get; set => field = InRange(value); }
 
-    /// <summary>Directory that gets a backup of the whole cluster after each interval. Defaults to none.</summary>
+    /// <summary>Directory or URL that gets a backup of the whole cluster after each interval. Defaults to none.</summary>
     /// <remarks>
     /// The interval is <see cref="ArchiveInterval"/>. The directory must exist, and is best on another disk or machine. Each moment within
     /// <see cref="ArchiveKeep"/> can be restored. Set it on all nodes: of those that share the directory, one writes. If it cannot be written,
     /// the node logs the reason and serves its clients as before.
     /// </remarks>
     [Setting(
-        "Directory that gets a backup of the whole cluster after each interval",
+        "Directory or URL that gets a backup of the whole cluster after each interval",
         Key = "archive", Placeholder = "DIR", Default = "none", HasVariable = false)]
     public string? ArchiveDirectory { get; set => field = value is null ? null : BackupUrl.Resolve(value, nameof(ArchiveDirectory)); }
 
@@ -529,12 +529,12 @@ public sealed class RaftKvOptions
         Minimum = MinBackupRate, Unit = SettingUnit.Bytes, Allowed = "0, or 1 MB or more", Default = "no limit")]
     public long ArchiveRate { get; set => field = value == 0 ? 0 : InRange(value); }
 
-    /// <summary>Backup, directory or archive that a new cluster restores before its nodes serve. Defaults to none.</summary>
+    /// <summary>Backup, directory or URL that a new cluster restores before its nodes serve. Defaults to none.</summary>
     /// <remarks>
     /// The start of the node, and that of all hosted services, waits until one node has restored the cluster. It fails if the backup cannot be
     /// restored. The option does nothing in a cluster that has been restored or has data. Set it on all nodes. See docs/guide/backup.md.
     /// </remarks>
-    [Setting("Backup, directory or archive that a new cluster restores before its nodes serve", Placeholder = "DIR", HasVariable = false)]
+    [Setting("Backup, directory or URL that a new cluster restores before its nodes serve", Placeholder = "DIR", HasVariable = false)]
     public string? RestoreFrom { get; set => field = value is null ? null : BackupUrl.Resolve(value, nameof(RestoreFrom)); }
 
     /// <summary>A new cluster restores the last restore point up to this time. Defaults to the newest one.</summary>

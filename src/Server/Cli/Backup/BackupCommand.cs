@@ -16,7 +16,7 @@ internal static class BackupCommand
 
     public static Command Create()
     {
-        var directory = new Argument<string>("DIR") { Description = "Directory that gets the backup as a new file, or - for standard output" };
+        var directory = new Argument<string>("DIR") { Description = "Directory or URL that gets the backup, or - for standard output" };
         var tenants = new Option<string[]>("--tenant")
         {
             Description = "Name of a tenant; can be repeated [default: all tenants]", HelpName = "NAME",
@@ -30,6 +30,7 @@ internal static class BackupCommand
             Examples:
               raftkv backup backups
               raftkv backup backups --tenant orders --rate 50MB
+              raftkv backup s3://backups/shop
               raftkv backup verify backups
             """)
         {

@@ -12,7 +12,7 @@ internal static class BackupVerifyCommand
 {
     public static Command Create()
     {
-        var path = new Argument<string>("PATH") { Description = "Directory with backups, or a single file" };
+        var path = new Argument<string>("PATH") { Description = "Directory or URL with backups, or a single file" };
         var key = KeyFileOption();
         var json = new Option<bool>("--json")
         {

@@ -24,7 +24,7 @@ internal static class RestoreCommand
 
     public static Command Create()
     {
-        var source = new Argument<string>("DIR") { Description = "Directory with backups, a backup file, or - for standard input" };
+        var source = new Argument<string>("DIR") { Description = "Directory or URL with backups, a backup file, or - for standard input" };
         var tenants = new Option<string[]>("--tenant")
         {
             Description = "Restores only this tenant, with its databases; can be repeated", HelpName = "NAME",
@@ -57,6 +57,7 @@ internal static class RestoreCommand
 
             Examples:
               raftkv restore /backups
+              raftkv restore s3://backups/shop
               raftkv restore /backups --at 2026-12-22T18:00
               raftkv restore /backups --tenant orders --as orders-copy
               raftkv restore /backups --tenant orders --at "10m ago" --replace
