@@ -69,6 +69,7 @@ internal static class HttpApi
             TenantApi.Map(app, tenants);
             TokenApi.Map(app, tenants);
             MoveApi.Map(app, tenants);
+            ImportApi.Map(app, tenants);
             ConsoleApi.Map(app, tenants.Parts, TimeProvider.System);
             var keys = app.MapGroup("").WithMetadata(new RouteRights(RouteAccess.WriteTenant));
             var (data, locks) = (OutcomeApi.WithReceipts(keys), OutcomeApi.WithReceipts(keys, shouldAwaitKey: false));

@@ -272,6 +272,9 @@ public enum CommandKind : byte
     [SinceLevel(3)]
     StreamGroupRemove = 160,
 
+    [SinceLevel(5)]
+    StreamImport = 161,
+
     // HyperLogLog: 180 to 184
     [SinceLevel(3)]
     HyperLogLogAdd = 180,
@@ -335,6 +338,9 @@ public enum CommandKind : byte
 
     [SinceLevel(5)]
     SetWallLead = 208,
+
+    [SinceLevel(5)]
+    QueueImport = 209,
 
     // Singletons, schedules, the cache and pools of workers: 210 to 219
     [SinceLevel(4)]

@@ -27,6 +27,9 @@ internal sealed class NodeBackups(
     /// <summary>Knows the archives and the newest restore point of the cluster.</summary>
     public BackupRegistry Registry { get; } = new(tenants.Catalogue, link, node);
 
+    /// <summary>The key that opens this node's backups; null if they are not encrypted.</summary>
+    public MasterKey? Master => _master;
+
     /// <summary>Reads the key that encrypts backups. Call it when the node starts.</summary>
     public void ReadMasterKey() => _master = node.ReadMasterKey();
 

@@ -270,6 +270,8 @@ internal sealed class TenantClient(
             >= CommandKind.QueueAdd and <= CommandKind.QueueClear => "Queues",
             _ when CommandTable.HasCommand(operation.Command.Span, static (kind, _) => kind is CommandKind.QueuePost or CommandKind.QueueCancel) =>
                 "Due dates and cancellations of messages",
+            _ when CommandTable.HasCommand(operation.Command.Span, static (kind, _) => kind is CommandKind.QueueImport or CommandKind.StreamImport) =>
+                "Imports of queues and of consumers",
             _ => "Collections",
         };
         return $"{feature} need feature level {level}, which the cluster does not have: "

@@ -65,6 +65,8 @@ internal static partial class CommandLineRoot
             BackupCommand.Create(),
             RecoverCommand.Create(),
             RestoreCommand.Create(),
+            ExportCommand.Create(),
+            ImportCommand.Create(),
             KeyCommand.Create(),
             DoctorCommand.Create(),
             GroupCommand.Create(),

@@ -25,7 +25,7 @@ internal static class LayerRules
     private static readonly string[] Library = [Engine, $"{Consensus}*", .. new[]
     {
         "Settings", "Api", "Requests", "Keys", "Watches", "Locks", "Transactions", "Collections", "Queues", "Audit", "Tenants", "Cluster",
-        "Backup*", "Metrics", "Facade", "Indexes",
+        "Backup*", "Metrics", "Facade", "Indexes", "Export",
     }.Select(folder => $"{Hosting}/{folder}")];
     private static readonly string[] Handler = [.. Library, $"{Http}/Bodies", $"{Http}/Routes", $"{Http}/Responses"];
     private static readonly string[] Command =
@@ -173,6 +173,7 @@ internal static class LayerRules
         ("src/Hosting/Backup/Restore", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Node", $"{Hosting}/Tenants", .. BackupFiles]),
         ("src/Hosting/Backup", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Audit", $"{Hosting}/Node", $"{Hosting}/Tenants",
             $"{Hosting}/Backup*"]),
+        ("src/Hosting/Export", [.. Client, $"{Hosting}/Transactions", $"{Hosting}/Collections", $"{Hosting}/Indexes", $"{Hosting}/Backup*"]),
         ("src/Hosting/Metrics", [.. Client, $"{Hosting}/Transactions", $"{Hosting}/Node*", $"{Hosting}/Tenants", $"{Hosting}/Cluster"]),
         ("src/Hosting/Ports", [.. Client, $"{Hosting}/Tenants"]),
         ("src/Hosting/Remote", [.. Client, $"{Hosting}/Tenants"]),

@@ -100,6 +100,8 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.QueueExchange] = new(QueueDriver.Exchange(QueueDriver.Take(2), [], [QueueDriver.Add("mail")])) { Before = QueueDriver.Fill },
         [CommandKind.QueueWork] = new(QueueDriver.Exchange(QueueDriver.Take(1), [("absent", 1)], [])) { Before = QueueDriver.Fill },
         [CommandKind.QueuePost] = new(QueueDriver.Post("mail", id: "id")),
+        [CommandKind.QueueImport] =
+            new(into => QueueImportCommand.Encode(into, "q"u8, new(default(MessageState) with { Id = new byte[1] }, 5, [1]))),
         [CommandKind.QueueCancel] = new(QueueDriver.Cancel("id")) { Before = QueueDriver.Fill },
         [CommandKind.SetWallLead] = new(into => SetWallLeadCommand.Encode(into, 5_000)) { Address = 0 },
         [CommandKind.QueueComplete] = new(QueueDriver.Complete(QueueDriver.FilledNumber, 1)) { Before = QueueDriver.Fill },
@@ -124,6 +126,8 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         {
             Before = StreamDriver.Fill,
         },
+        [CommandKind.StreamImport] =
+            new(into => StreamImportCommand.Encode(into, "stream"u8, "g"u8, new(1, 0), default)) { Before = StreamDriver.Fill },
         [CommandKind.StreamSetId] = new(into => StreamSetIdCommand.Encode(into, "stream"u8, StreamId.Max)) { Before = StreamDriver.Fill },
         [CommandKind.StreamGroup] = new(StreamDriver.Group("stream", GroupChange.Move)) { Before = StreamDriver.Fill },
         [CommandKind.StreamGroupRemove] = new(StreamDriver.Group("stream", GroupChange.Destroy)) { Before = StreamDriver.Fill },

@@ -57,7 +57,7 @@ internal static class LargestCommands
         or CommandKind.CompareStates or CommandKind.SetFeatureLevel or CommandKind.SetPartition or CommandKind.DropPartition
         or CommandKind.BeginExport or CommandKind.BeginImport or CommandKind.Pause or CommandKind.Replace or CommandKind.SampleKeys
         or CommandKind.WatchGroup or CommandKind.DeleteListed or CommandKind.FenceTransaction
-        or CommandKind.QueueCancel or CommandKind.SetWallLead
+        or CommandKind.QueueCancel or CommandKind.SetWallLead or CommandKind.StreamImport
         or CommandKind.QueueRemove or CommandKind.QueueComplete or CommandKind.ConfirmResults or CommandKind.SetMemoryCeiling
         or CommandKind.ReserveKeys or CommandKind.EndReservation
         // Other threads read the frozen state of a cut.
@@ -172,6 +172,7 @@ internal static class LargestCommands
 
     private static CommandSample? OfQueues(CommandKind kind) => kind switch
     {
+        CommandKind.QueueImport => new(into => QueueImportCommand.Encode(into, "q"u8, new(default, null, new byte[LongestValue]))),
         CommandKind.QueuePost => new(QueueDriver.Post(new string('v', LongestValue), mode: PostMode.Plain)),
         CommandKind.QueueAdd or CommandKind.QueueAddBeyondQuota => new(As(kind, QueueDriver.Add(new string('v', LongestValue)))),
         CommandKind.QueueTake => On(Messages, QueueDriver.Take(QueueTakeCommand.MaxSteps, attempts: 0)),

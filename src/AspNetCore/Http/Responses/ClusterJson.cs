@@ -52,6 +52,7 @@ namespace RaftKv.AspNetCore.Http;
 [JsonSerializable(typeof(UpgradeResponse))]
 [JsonSerializable(typeof(KeyList))]
 [JsonSerializable(typeof(KeyCount))]
+[JsonSerializable(typeof(RaftKv.Hosting.Export.ImportReport))]
 [JsonSerializable(typeof(KeysRequest))]
 [JsonSerializable(typeof(PrefixList))]
 [JsonSerializable(typeof(List<IndexSummary>))]

@@ -6,6 +6,7 @@ using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Export;
 using RaftKv.Hosting.Indexes;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Tenants;
@@ -62,6 +63,8 @@ internal sealed record Problem(ProblemCode Code, string Detail)
         // The codes of passing failures promise that nothing was changed, or name a single write.
         PartialDeleteException e => Of(e.Failure) is { CanRetry: false, Outcome: ProblemOutcome.Refused } lasting
             ? lasting with { Detail = e.Message, Outcome = ProblemOutcome.Unknown } : new(ProblemCode.NotFinished, e.Message),
+        ImportException e => e.Cause.IsOutage() ? new(ProblemCode.NotFinished, e.Message)
+            : new(ProblemCode.InvalidRequest, e.Message) { Outcome = ProblemOutcome.Unknown },
         UnavailableException { MayLeaveClaim: true } => new(
             ProblemCode.OutcomeUnknown, "The cluster has not confirmed the lock or lease. A grant ends with its time to live at the latest."),
         BadHttpRequestException { StatusCode: StatusCodes.Status413PayloadTooLarge } => new(ProblemCode.TooLong, failure.Message),

@@ -10,7 +10,7 @@ namespace RaftKv.Engine.State.Encoding;
 /// <remarks>
 /// Invariant: the name in the key of a run is not above its first name, and is above all names of earlier records (<c>RunProperties</c>).
 /// </remarks>
-internal ref struct ElementRun(ReadOnlySpan<byte> record)
+public ref struct ElementRun(ReadOnlySpan<byte> record)
 {
     /// <summary>Feature level from which runs exist.</summary>
     public const int Level = 4;

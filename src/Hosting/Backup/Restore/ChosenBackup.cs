@@ -1,4 +1,3 @@
-using System.IO.Pipelines;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Encryption;
 
@@ -56,22 +55,8 @@ internal sealed class ChosenBackup(BackupChain chain, Func<string, string> addAd
 
     /// <summary>Runs a restore in this process with the result of <see cref="CopyToAsync"/>.</summary>
     /// <exception cref="IOException">A file is damaged or cannot be read. Nothing was restored.</exception>
-    public async Task<RestoreReport> RestoreAsync(IReadOnlyList<string> tenants, Func<Stream, Task<RestoreReport>> restore)
-    {
-        var pipe = new Pipe(new PipeOptions(pauseWriterThreshold: 4 << 20, resumeWriterThreshold: 2 << 20, useSynchronizationContext: false));
-        using var ended = new CancellationTokenSource();
-        var writing = Task.Run(() => WriteAsync(pipe.Writer, tenants, ended.Token));
-        try
-        {
-            return await restore(pipe.Reader.AsStream()).ConfigureAwait(false);
-        }
-        finally
-        {
-            await ended.CancelAsync().ConfigureAwait(false);
-            await pipe.Reader.CompleteAsync().ConfigureAwait(false);
-            await writing.ConfigureAwait(false);
-        }
-    }
+    public Task<RestoreReport> RestoreAsync(IReadOnlyList<string> tenants, Func<Stream, Task<RestoreReport>> restore) =>
+        BackupPipe.RunAsync((into, token) => CopyToAsync(into, tenants, token), restore);
 
     /// <summary>Returns the namesakes that a restore would meet in a cluster.</summary>
     /// <exception cref="RestoreException">The options do not fit the backup.</exception>
@@ -79,18 +64,4 @@ internal sealed class ChosenBackup(BackupChain chain, Func<string, string> addAd
         present.FindNamesakes(RestorePlan.Create(chain.Tenants, options).Select(static p => p.Target), chain.Header.Cluster, options);
 
     public void Dispose() => chain.Dispose();
-
-    private async Task WriteAsync(PipeWriter pipe, IReadOnlyList<string> tenants, CancellationToken cancellationToken)
-    {
-        try
-        {
-            await CopyToAsync(pipe.AsStream(), tenants, cancellationToken).ConfigureAwait(false);
-            await pipe.CompleteAsync().ConfigureAwait(false);
-        }
-        catch (Exception e)
-        {
-            // The restore's next read throws the exception.
-            await pipe.CompleteAsync(IsUnreadable(e) ? new IOException(e.Message, e) : e).ConfigureAwait(false);
-        }
-    }
 }

@@ -65,7 +65,7 @@ public sealed class RoleTests
             "getAvailability", "getCluster", "getEncryption", "getGroup", "getLive", "getOutcome", "getRestore", "getTenant", "giveUpNode",
             "listAudit", "listFailovers", "listGroups", "listMoves", "listNodes", "listPartitions", "listTenants", "listTokens", "listTransactions",
             "movePartition", "removeGroup", "removeNode", "removeToken", "restore", "revokeTokens", "rotateDataKey", "setReplicationFactor",
-            "skipEntry", "undrainNode", "upgradeCluster", "findTenants", "surveyQueues", "getTenantOrigins",
+            "skipEntry", "undrainNode", "upgradeCluster", "findTenants", "surveyQueues", "getTenantOrigins", "importKeys",
         ],
     };
 

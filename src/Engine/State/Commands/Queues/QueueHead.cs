@@ -28,9 +28,14 @@ internal sealed record QueueHead
     public long Count => Waiting + Leased + Timed;
 
     /// <summary>Reads the head of an opened queue. All members of a sorted set are timed messages.</summary>
-    public static QueueHead Read(CollectionReader queue, ulong revision = 0)
+    public static QueueHead Read(CollectionReader queue, ulong revision = 0) =>
+        TryRead(queue.TryGet([QueueNames.Head], out var bytes) ? bytes : [])
+        ?? new() { FirstRevision = revision, Timed = queue.CountBelow([QueueNames.Due]) };
+
+    /// <summary>Returns null for bytes that are no head.</summary>
+    public static QueueHead? TryRead(ReadOnlySpan<byte> bytes)
     {
-        var reader = new ByteReader(queue.TryGet([QueueNames.Head], out var bytes) ? bytes : []);
+        var reader = new ByteReader(bytes);
         return reader.TryReadUInt64(out var first) && reader.TryReadUInt64(out var next) && reader.TryReadUInt64(out var cursor)
             && reader.TryReadInt64(out var waiting) && reader.TryReadInt64(out var leased) && reader.TryReadInt64(out var timed)
                 ? new()
@@ -38,7 +43,7 @@ internal sealed record QueueHead
                     FirstRevision = first, Next = next, Cursor = cursor, Waiting = waiting, Leased = leased, Timed = timed,
                     HasLongValues = reader.Rest is [1],
                 }
-                : new() { FirstRevision = revision, Timed = queue.CountBelow([QueueNames.Due]) };
+                : null;
     }
 
     public ReadOnlySpan<byte> Encode(PooledBuffer scratch)

@@ -96,7 +96,7 @@ internal static class QueueParcel
         }
     }
 
-    private static bool TryRead(ReadOnlySpan<byte> parcel, out ulong first, out MessagePlace place, out QueuePostCommand post)
+    public static bool TryRead(ReadOnlySpan<byte> parcel, out ulong first, out MessagePlace place, out QueuePostCommand post)
     {
         var reader = new ByteReader(parcel);
         var isWhole = reader.TryReadUInt64(out first) & reader.TryReadUInt64(out var sequence) & reader.TryReadInt64(out var addedAt)

@@ -132,6 +132,34 @@ internal sealed class WorkQueue : IDisposable
         return true;
     }
 
+    /// <summary>Adds the message of a <see cref="QueueImportCommand"/>. Returns false if the command ends here.</summary>
+    public bool Import(ReadOnlySpan<byte> value, in MessageState state, long dueAt)
+    {
+        if (!_context.Quota.AdmitsElement(_context.Partition, value.Length, -1))
+            return _context.Reply.Refuse(ResultStatus.QuotaExceeded);
+        var addedAt = (long)Math.Min(Dated.TimeOf(DatedMessages.Base + QueueClock.Limit(state.AddedAt)), Now);
+        var place = new MessagePlace(NextSequence(), addedAt, 0, _context.Time);
+        var (number, isNew) = (Head.NumberOf(place.Sequence), state is { Attempts: 0, EarlierAttempts: 0, Error.IsEmpty: true });
+        if (isNew && !state.Id.IsEmpty)
+        {
+            if (_storage.OpenIds() is not { } ids || IsIdFree(ids, state.Id.ToArray()) is not { } isFree)
+                return false;
+            if (isFree)
+                ids.Set(state.Id.ToArray(), number);
+        }
+
+        if (isNew && dueAt < 0)
+        {
+            Log.Append(place, state.Id.Span, value);
+            return true;
+        }
+
+        Timed.SetValue(number, value.ToArray());
+        var imported = state with { Token = 0, AddedAt = addedAt + Elements.Shift, Origin = place.Origin };
+        Timed.Set(number, imported, dueAt < 0 ? Now : DatedMessages.Base + dueAt);
+        return true;
+    }
+
     /// <summary>True unless the queue was replaced since a place was reserved, or a message from another queue has brought that number.</summary>
     public bool IsFree(ulong firstRevision, in MessagePlace place) =>
         firstRevision == Head.FirstRevision && !Timed.Contains(Head.NumberOf(place.Sequence)) && !Log.TryRead(place.Sequence, out _);

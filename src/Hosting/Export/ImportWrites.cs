@@ -1,0 +1,183 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting.Indexes;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
+
+namespace RaftKv.Hosting.Export;
+
+/// <summary>
+/// Stores parts of different keys, all or none, and sets their outcomes. It writes like a client, and waits for the quota of operations.
+/// Invariant: unless the import overwrites, the write of a first part requires that its key is absent (<c>ImportTests</c>).
+/// </summary>
+internal sealed class ImportWrites(TenantClient client, bool overwrites, CancellationToken cancellationToken)
+{
+    /// <summary>The line whose command was refused; null if no single command was.</summary>
+    public long? RefusedLine { get; private set; }
+
+    public ValueTask<T> PaceAsync<T>(Func<ValueTask<T>> send) => client.SendPageAsync(isLater: true, send, null, cancellationToken);
+
+    /// <param name="parts">The parts.</param>
+    /// <param name="records">The set whose indexes the parts have to maintain; null for none.</param>
+    public async Task StoreAsync(List<ImportPart> parts, RecordStore? records)
+    {
+        var now = client.WallNow;
+        parts.FindAll(p => p.Head.ExpiresAt <= now).ForEach(p => p.Outcome = PartOutcome.Expired);
+        parts = parts.FindAll(p => p.Outcome != PartOutcome.Expired);
+        if (records is not null)
+        {
+            await PaceAsync(() => new ValueTask<bool>(client.TransactAsync(tx => PutAsync(tx, records, parts), default, cancellationToken)))
+                .ConfigureAwait(false);
+            return;
+        }
+
+        while (true)
+        {
+            if (parts.FindAll(p => p.Number == 0 && (!overwrites || p.MarkKey is not null)) is [_, ..] first)
+                await PaceAsync(() => InspectAsync(first)).ConfigureAwait(false);
+            if (parts.Exists(p => p is { Outcome: PartOutcome.StoredEarlier, IsLast: true }))
+                throw new InvalidDataException("An interrupted import has begun this key with other lines; delete the key, or overwrite it.");
+            var written = parts.FindAll(p => p.Outcome == PartOutcome.Stored);
+            if (written.Count == 0 || await PaceAsync(() => TryWriteAsync(written)).ConfigureAwait(false))
+                return;
+            if (written.Exists(p => p.Number > 0))
+                throw new InvalidDataException("The key was deleted during its import, or another import writes it.");
+        }
+    }
+
+    private async Task<bool> PutAsync(TenantTransaction transaction, RecordStore records, List<ImportPart> parts)
+    {
+        foreach (var part in parts)
+        {
+            var options = new WriteOptions
+            {
+                Condition = overwrites ? WriteCondition.None : WriteCondition.IfAbsent,
+                ExpiresAfter = part.Head.ExpiresAt is { } date ? TimeSpan.FromMilliseconds(Math.Max(1, date - client.WallNow)) : null,
+            };
+            var isStored = await records.WriteAsync(transaction, part.Head.Key, part.Head.Value, options).ConfigureAwait(false);
+            part.Outcome = isStored ? PartOutcome.Stored : PartOutcome.Kept;
+        }
+
+        return true;
+    }
+
+    /// <summary>Reads which keys and marks exist.</summary>
+    private ValueTask<bool> InspectAsync(List<ImportPart> parts)
+    {
+        using var batch = new Batch(client.Rent<bool>(OperationKind.Read, null));
+        foreach (var part in parts)
+        {
+            batch.Add(part.Head.StoredKeys[0], (into, key) => GetCommand.Encode(into, key, headerOnly: true));
+            if (part.MarkKey is { } mark)
+                batch.Add(mark, (into, key) => GetCommand.Encode(into, key));
+        }
+
+        return client.RunAtLevelAsync(batch.Address(), operation =>
+        {
+            var results = KeyBatches.ReadResults(operation);
+            foreach (var part in parts)
+            {
+                var exists = results.MoveNext() && results.Current.Status != ResultStatus.NotFound;
+                part.StoredMark = part.MarkKey is not null && results.MoveNext() && results.Current.Status == ResultStatus.Ok
+                    ? results.Current.Value.ToArray() : null;
+                part.Outcome = overwrites || !exists ? PartOutcome.Stored : part.StoredMark is null ? PartOutcome.Kept : PartOutcome.StoredEarlier;
+            }
+
+            return true;
+        }, cancellationToken);
+    }
+
+    /// <summary>Returns false if a condition has failed.</summary>
+    private ValueTask<bool> TryWriteAsync(List<ImportPart> parts)
+    {
+        using var batch = new Batch(client.RentBatch<bool>(OperationKind.Write, null, parts.Count));
+        parts.ForEach(part => AddConditions(batch, part));
+        parts.ForEach(part => AddCommands(batch, part));
+        var lines = batch.Lines;
+        return client.RunAtLevelAsync(batch.Address(), operation =>
+        {
+            var result = TenantClient.ReadResult(operation);
+            if (result.Status is ResultStatus.Ok or ResultStatus.ConditionFailed)
+                return result.Status == ResultStatus.Ok;
+            RefusedLine = TenantClient.HasFailedCommand(result) ? lines.ElementAtOrDefault((int)result.FailedNumber) : null;
+            throw result.Status == ResultStatus.StreamRefused
+                ? new InvalidDataException("The line does not fit the stream: ids must rise, and a group comes once and before its consumers.")
+                : TenantChecks.ErrorOfBatch(result, operation.Request);
+        }, cancellationToken);
+    }
+
+    private void AddConditions(Batch batch, ImportPart part)
+    {
+        if (part.Number > 0)
+            batch.Require(part.MarkKey!, BatchCommand.SameValue, part.StoredMark);
+        // Workers can empty a queue between two parts.
+        if (part.Number > 0 ? part.Head.Kind != LineKind.Queue : !overwrites)
+            batch.Require(part.Head.StoredKeys[0], part.Number > 0 ? BatchCommand.Present : 0, null);
+    }
+
+    private void AddCommands(Batch batch, ImportPart part)
+    {
+        var expiry = part.Head.ExpiresAt is { } date ? Expiry.At(date) : Expiry.None;
+        if (part is { IsLast: true, StoredMark: not null })
+            batch.Add(part.MarkKey!, (into, key) => DeleteCommand.Encode(into, key));
+        else if (!part.IsLast)
+            batch.Add(part.MarkKey!, (into, key) => PutCommand.Encode(into, key, part.Mark, expiry: expiry));
+        foreach (var old in overwrites && part is { Number: 0, MarkKey: not null } ? part.Head.StoredKeys : [])
+            batch.Add(old, (into, key) => DeleteCommand.Encode(into, key));
+        foreach (var (line, command) in part.Commands)
+            batch.Add(part.Head.StoredKeys[0], command, line);
+        if (part is { MarkKey: not null, Head.ExpiresAt: not null })
+            batch.Add(part.Head.Key, (into, key) => ExpireCommand.Encode(into, key, expiry));
+    }
+
+    /// <summary>Encodes a batch over any partitions.</summary>
+    private sealed class Batch(PendingOperation<bool> operation) : IDisposable
+    {
+        private readonly PooledBuffer _command = new();
+        private BatchBuilder _batch = new(operation.Command, allOrNothing: true);
+        private RequestKeys _keys = new(operation.Client.Keys);
+        private bool _areApart;
+
+        /// <summary>The line of each command.</summary>
+        public List<long?> Lines { get; } = [];
+
+        public void Require(byte[] key, ulong revision, byte[]? value)
+        {
+            _batch.AddCondition(key, revision, value);
+            _areApart |= !_keys.TryAdd(key);
+        }
+
+        public void Add(byte[] key, Action<PooledBuffer, byte[]> encode)
+        {
+            _command.Clear();
+            encode(_command, key);
+            Add(key, _command.Span, null);
+        }
+
+        public void Add(byte[] key, ReadOnlySpan<byte> command, long? line)
+        {
+            _batch.Add(command);
+            TenantChecks.Command(operation.Command.Length);
+            _areApart |= !_keys.TryAdd(key);
+            Lines.Add(line);
+        }
+
+        public PendingOperation<bool> Address()
+        {
+            operation.HasDates = operation.Kind == OperationKind.Write;
+            if (_areApart)
+                operation.AddressTransaction(operation.Client.Keys);
+            else
+                operation.Address(_keys);
+            return operation;
+        }
+
+        public void Dispose() => _command.Dispose();
+    }
+}

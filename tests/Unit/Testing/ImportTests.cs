@@ -1,0 +1,119 @@
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Export;
+using RaftKv.Hosting.Indexes;
+using RaftKv.Testing;
+using RaftKv.Tests.Harness;
+using Xunit;
+using static RaftKv.Tests.Unit.Testing.ExportDriver;
+
+namespace RaftKv.Tests.Unit.Testing;
+
+[Trait(Tier.Name, Tier.Gate)]
+public sealed class ImportTests : IAsyncLifetime
+{
+    private TestCluster _cluster = null!;
+
+    private RaftKvNode Node => _cluster.Nodes[0].Node;
+
+    public async Task InitializeAsync() => _cluster = await TestCluster.StartAsync(1, Patient);
+
+    public async Task DisposeAsync() => await _cluster.DisposeAsync();
+
+    [Theory]
+    [InlineData("list")]
+    [InlineData("queue")]
+    public async Task An_interrupted_import_continues_in_the_middle_of_a_key(string kind)
+    {
+        string[] lines = ["""{"kind":"export"}""", .. Enumerable.Range(0, 1700).Select(i => $$"""{"kind":"{{kind}}","key":"{k}","value":{{i}}}""")];
+        foreach (var (length, done) in new[] { (300, 0), (700, 501), (1200, 1001) })
+            Assert.Equal(done, (await Assert.ThrowsAsync<ImportException>(() => Node.ImportAsync(lines[..length]))).Done.Lines);
+        var other = await Assert.ThrowsAsync<ImportException>(() => Node.ImportAsync(lines[2..]));
+        Assert.Contains("other lines", other.Message, StringComparison.Ordinal);
+        Assert.Equal(1, (await Node.ImportAsync(lines[1..])).Stored);
+        Assert.Equal(1, (await Node.ImportAsync(lines[2..])).Kept);
+        Assert.Equal(lines[1..].Select(l => Field(l, "value")), (await Node.ExportAsync()).Select(l => Field(l, "value")));
+        await Node.ImportAsync(lines[1000..], overwrite: true);
+        Assert.Equal(701, (await Node.ExportAsync()).Length);
+    }
+
+    [Fact]
+    public async Task A_wrong_line_is_named_and_the_lines_before_it_are_stored()
+    {
+        foreach (var (line, reason) in new[]
+        {
+            ("""{"key":"b","value":"c" """, "not closed"), ("key,value", "no JSON object"), ("""{"key":"b"}""", "'value' is missing"),
+            ("""{"key":"b","value":1,"expires":1}""", "'expires' is unknown"), ("""{"key":"b","valueBase64":"?"}""", "Base64"),
+            ("""{"key":"b","value":1,"expiresAt":"2131-01-05 18:00"}""", "zone"), ("""{"kind":"queue","key":"b","value":1}""", "braces"),
+            ("""{"kind":"export","version":2}""", "later version"), ("""{"key":"b","key":"c"}""", "twice"),
+            ("""{"kind":"stream-consumer","key":"b","group":"g","consumer":"c"}""", "does not fit"),
+        })
+        {
+            var failure = await Assert.ThrowsAsync<ImportException>(() =>
+                Node.ImportAsync([Line("a", reason) + "\r", "", line, Line("z")], overwrite: true));
+            Assert.Contains(reason, failure.Message, StringComparison.Ordinal);
+            Assert.Equal((3, 1), (failure.Line, failure.Done.Lines));
+            Assert.Equal(reason, Field(Assert.Single(await Node.ExportAsync()), "value"));
+        }
+
+        const string Member = """{"kind":"set","key":"s","member":1}""";
+        Assert.Equal(3, (await Assert.ThrowsAsync<ImportException>(() => Node.ImportAsync([Member, Line("b"), Member]))).Line);
+        await Assert.ThrowsAsync<ImportException>(() => Node.ImportAsync([""]));
+    }
+
+    [Fact]
+    public async Task Files_are_read_as_editors_save_them()
+    {
+        const string Text = "// members\r\n[\r\n {\r\n  \"Key\": \"ä\",\r\n  \"value\": {\r\n   \"a\": 1.0\r\n  },\r\n },\r\n]\r\n\r\n";
+        Encoding[] encodings = [Encoding.UTF8, Encoding.Unicode, Encoding.BigEndianUnicode, Encoding.UTF32, new UnicodeEncoding(false, false)];
+        foreach (var encoding in encodings)
+        {
+            await Node.ImportAsync(new MemoryStream([.. encoding.GetPreamble(), .. encoding.GetBytes(Text)]));
+            Assert.Equal("""{"a":1.0}""", (await _cluster.Tenant.GetAsync("ä"))?.Text);
+            await _cluster.Tenant.DeleteAsync("ä");
+        }
+
+        Assert.Equal(3, (await Assert.ThrowsAsync<ImportException>(() => Node.ImportAsync(new MemoryStream(Encoding.Latin1.GetBytes(Text))))).Line);
+    }
+
+    [Fact]
+    public async Task An_import_keeps_present_keys_waits_for_the_quota_of_operations_and_stops_at_that_of_keys()
+    {
+        var tenant = await Node.Tenants.CreateAsync("small", new() { MaxKeys = 2600, MaxOperationsPerSecond = 2000 });
+        await tenant.PutAsync("7", "mine");
+        string[] lines = ["""{"key":"old","value":1,"expiresAt":"2020-01-01T00:00Z"}""", .. Enumerable.Range(0, 2610).Select(i => Line($"{i}"))];
+        var failure = await Assert.ThrowsAsync<ImportException>(() => Node.ImportAsync(lines, "small"));
+        Assert.Equal(TenantQuota.Keys, Assert.IsType<QuotaExceededException>(failure.Cause).Quota);
+        Assert.Equal((2602, 2599, 1, 1), (failure.Line, failure.Done.Stored, failure.Done.Kept, failure.Done.Expired));
+        Assert.Equal("mine", Field((await Node.ExportAsync("small", "7"))[0], "value"));
+    }
+
+    [Fact]
+    public async Task An_import_builds_the_indexes_of_the_file_and_maintains_those_of_the_tenant()
+    {
+        var type = (JsonTypeInfo<Person>)JsonSerializerOptions.Default.GetTypeInfo(typeof(Person));
+        var source = _cluster.Tenant.Records("p/", type);
+        var copy = (await Node.Tenants.CreateAsync("copy", new() { Partitions = 2 })).Records("p/", type);
+        await source.AddIndexAsync("name", ["Name"], new() { Unique = true });
+        await source.PutAsync("1", new("Ann"));
+        var lines = await Node.ExportAsync(prefix: "p/");
+        Assert.Equal(["string", "index"], lines.Select(l => Field(l, "kind")));
+        await Node.ImportAsync(lines, "copy");
+        AssertSame(lines, await Node.ExportAsync("copy"));
+        var edited = lines.Select(l => l.Replace("Ann", "Bea", StringComparison.Ordinal)).ToList();
+        Assert.Equal(1, (await Node.ImportAsync(edited, "copy")).Kept);
+        Assert.NotNull(await copy.FindAsync("name", "Ann"));
+        await Node.ImportAsync(edited, "copy", overwrite: true);
+        Assert.NotNull(await copy.FindAsync("name", "Bea"));
+        var failure = await Assert.ThrowsAsync<ImportException>(() =>
+            Node.ImportAsync(["""{"key":"p/2","value":{"Name":"Cy"}}""", """{"key":"p/3","value":{"Name":"Bea"}}"""], "copy"));
+        Assert.Equal((2, true), (failure.Line, failure.Cause is DuplicateValueException));
+        Assert.True(await copy.VerifyIndexesAsync() is { IsConsistent: true, Records: 2 });
+    }
+
+    private static string Line(string key, string value = "v") => $$"""{"key":"{{key}}","value":"{{value}}"}""";
+
+    private sealed record Person(string Name);
+}
