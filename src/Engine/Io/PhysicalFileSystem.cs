@@ -34,6 +34,18 @@ public sealed class PhysicalFileSystem : IFileSystem
             PrivateAccess.OpenHandle(path, how, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete)));
     }
 
+    /// <summary>Returns a private file without a name, so that a killed process leaves nothing. Null means the temporary directory.</summary>
+    public static FileStream CreateUnnamed(string? directory)
+    {
+        var path = Path.Combine(directory ?? Path.GetTempPath(), $"raftkv-{Guid.NewGuid():N}.tmp");
+        var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.ReadWrite, Share = FileShare.Delete };
+        if (!OperatingSystem.IsWindows())
+            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+        var file = new FileStream(path, options);
+        File.Delete(path);
+        return file;
+    }
+
     public IFile OpenForReading(string path) => TranslateForFile(path, () => NativeMethods.IsSpecialFile(path)
         ? throw new IOException($"{path} is a pipe, a device or a socket, and not a regular file")
         : new PhysicalFile(path, File.OpenHandle(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete)));

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using RaftKv.Engine.Io;
 using RaftKv.Engine.State.Commands.Queues;
 
 namespace RaftKv.Hosting.Export;
@@ -16,10 +17,7 @@ internal sealed class ElementSpool : IElementSpool, IDisposable
     {
         if (_stream is MemoryStream memory && Length + value.Length > MaxMemory)
         {
-            // Only this user can read such a file.
-            var path = Path.GetTempFileName();
-            _stream = new FileStream(path, FileMode.Open, FileAccess.ReadWrite, FileShare.Delete);
-            File.Delete(path);
+            _stream = PhysicalFileSystem.CreateUnnamed(null);
             memory.WriteTo(_stream);
         }
 

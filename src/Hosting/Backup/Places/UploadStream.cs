@@ -1,4 +1,5 @@
 using RaftKv.Engine.Budgets;
+using RaftKv.Engine.Io;
 using RaftKv.Hosting.Settings;
 
 namespace RaftKv.Hosting.Backup;
@@ -89,7 +90,8 @@ internal sealed class UploadStream(
     {
         await _sending.WaitAsync(cancellationToken).ConfigureAwait(false);
         var full = _filled;
-        (_filled, _sent) = (_part + 1 >= parts.ShortCount && _sent is MemoryStream ? CreateSpool() : _sent, full);
+        var needsFile = _part + 1 >= parts.ShortCount && _sent is MemoryStream;
+        (_filled, _sent) = (needsFile ? PhysicalFileSystem.CreateUnnamed(spoolDirectory) : _sent, full);
         _filled.SetLength(0);
         _part++;
         // The SDK computes checksums before its first wait.
@@ -105,16 +107,4 @@ internal sealed class UploadStream(
 
     private Task SendAsync(long bytes, Func<IObjectClient, CancellationToken, Task> send) =>
         requests.SendAsync(url.ToString(), bytes, send, _ended.Token);
-
-    /// <summary>Returns a file without a name, so that a killed process leaves nothing.</summary>
-    private FileStream CreateSpool()
-    {
-        var path = Path.Combine(spoolDirectory ?? Path.GetTempPath(), $"upload-{Guid.NewGuid():N}.tmp");
-        var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.ReadWrite, Share = FileShare.Delete, BufferSize = 0 };
-        if (!OperatingSystem.IsWindows())
-            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        var spool = new FileStream(path, options);
-        File.Delete(path);
-        return spool;
-    }
 }
