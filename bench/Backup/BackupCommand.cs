@@ -24,7 +24,11 @@ public static class BackupCommand
         var writers = new Option<int>("--writers") { Description = "writers, each with one write under way", DefaultValueFactory = _ => 16 };
         var rate = new Option<int>("--rate") { Description = "megabytes that the backup reads in a second; 0 for no limit" };
         var port = new Option<int>("--port") { Description = "first of the ports on which the nodes meet", DefaultValueFactory = _ => 7521 };
-        var command = new Command("backup", "measure a backup under load, and its effect on clients") { size, writers, rate, port };
+        var beside = new Option<string[]>("--beside")
+        {
+            Description = "URL of an object store, with the variables of raftkv; compares its backup and restore with a directory, without writers",
+        };
+        var command = new Command("backup", "measure a backup under load, and its effect on clients") { size, writers, rate, port, beside };
         command.SetAction(async (parsed, cancellation) =>
         {
             var directory = Directory.CreateTempSubdirectory("raftkv-backup-").FullName;
@@ -38,11 +42,16 @@ public static class BackupCommand
                         {
                             NodeName = member.Name, DataDirectory = Path.Combine(directory, member.Name), Members = members,
                             StoreMemoryBytes = 128 << 20, RequestTimeout = TimeSpan.FromSeconds(30),
+                            BackupStores = [.. Server.Cli.BackupLocation.Stores],
                         }, cancellationToken: cancellation));
                 await Task.WhenAll(cluster.Select(n => n.FirstReady));
                 await cluster[0].Tenants.CreateAsync("saved", new TenantSettings { Partitions = 8 }, cancellation);
                 await FillAsync(cluster, parsed.GetValue(size) * 1_000, cancellation);
-                await MeasureAsync(cluster, Path.Combine(directory, "backups"), parsed.GetValue(writers), parsed.GetValue(rate) * 1_000_000L);
+                var backups = Path.Combine(directory, "backups");
+                if (parsed.GetValue(beside) is [_, ..] urls)
+                    await StoreComparison.RunAsync(cluster[0], "saved", parsed.GetValue(size), [backups, .. urls], cancellation);
+                else
+                    await MeasureAsync(cluster, backups, parsed.GetValue(writers), parsed.GetValue(rate) * 1_000_000L);
                 return 0;
             }
             finally

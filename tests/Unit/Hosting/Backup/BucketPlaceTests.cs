@@ -1,0 +1,153 @@
+using RaftKv.Engine.Budgets;
+using RaftKv.Engine.Io;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Backup;
+using RaftKv.Tests.Harness.Backup;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Hosting.Backup;
+
+/// <summary>Backups in an object store that fails as the test wants.</summary>
+public sealed class BucketPlaceTests
+{
+    private readonly MemoryObjects _objects = new();
+    private readonly MemoryBudget _memory = new(() => 64 << 20, 1);
+    private readonly SteppedTime _clock = new(DateTimeOffset.UnixEpoch.AddYears(56));
+    private readonly BucketPlace _place;
+
+    public BucketPlaceTests() => _place = Open(new(1_000, 3), TimeProvider.System);
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1_000)]
+    [InlineData(1_001)]
+    [InlineData(3_000)]
+    [InlineData(50_001)]
+    public async Task A_file_of_any_length_comes_back_in_reads_of_any_length(int length)
+    {
+        var (content, random) = (new byte[length], new Random(length));
+        random.NextBytes(content);
+        Assert.Equal(length, await CreateAsync(_place, content));
+        await using var stream = _place.OpenRead(Assert.Single(await _place.ListAsync(default)), sharers: 5_000);
+        var (read, buffer) = (new List<byte>(), new byte[9_000]);
+        while (await stream.ReadAsync(buffer.AsMemory(0, random.Next(1, buffer.Length))) is var count and > 0)
+            read.AddRange(buffer[..count]);
+        Assert.Equal(content, read);
+    }
+
+    [Fact]
+    public async Task An_upload_borrows_two_short_parts_however_long_its_later_ones_are()
+    {
+        const int Part = 300_000;
+        var borrowed = 0L;
+        _objects.BeforeRequest = (_, _) => Task.FromResult(borrowed = Math.Max(borrowed, _memory.BytesOf(MemoryPart.Backups)));
+        await CreateAsync(Open(new(Part, 3), TimeProvider.System), new byte[10 * Part]);
+        Assert.Equal((2L * Part, 0L), (borrowed, _memory.BytesOf(MemoryPart.Backups)));
+        var parts = Enumerable.Range(0, 10_000).Select(UploadParts.Default.BytesOf).ToList();
+        Assert.True(parts.Sum() > 5L << 40 && parts.Min() >= 5 << 20 && parts.Max() <= 4_000L << 20);
+    }
+
+    [Fact]
+    public async Task An_upload_that_fails_at_any_request_leaves_nothing()
+    {
+        // The beginning, four parts, and the completion.
+        for (var failing = 1; failing <= 6; failing++)
+        {
+            var left = failing;
+            _objects.BeforeRequest = (_, _) => --left == 0 ? throw MemoryObjects.Refusal(507, "XMinioStorageFull") : Task.CompletedTask;
+            await Assert.ThrowsAsync<DiskFullException>(() => CreateAsync(_place, new byte[4_000]));
+            Assert.True(_objects.Objects.IsEmpty && _objects.Uploads.IsEmpty && _place.IsFull);
+        }
+
+        await CreateAsync(_place, new byte[4_000]);
+        Assert.False(_place.IsFull);
+    }
+
+    [Theory]
+    [InlineData(503, "SlowDown", 3)]
+    [InlineData(403, "ExpiredToken", 1)]
+    [InlineData(404, "NoSuchBucket", 1)]
+    [InlineData(404, "NotFound", 1)]
+    public async Task A_store_that_fails_at_any_request_is_neither_empty_nor_damaged(int status, string code, int failures)
+    {
+        await AddBackupsAsync(4);
+        _objects.Objects["p/renamed"] = _objects.Objects.Values.First();
+        for (var failing = 1; ; failing++)
+        {
+            var left = failing;
+            _objects.BeforeRequest = (_, _) => --left <= 0 && left > -failures ? throw MemoryObjects.Refusal(status, code) : Task.CompletedTask;
+            var failure = await Record.ExceptionAsync(() => BackupVerification.RunAsync(_objects.Store, _place.Location));
+            Assert.Equal(left > 0 ? null : typeof(BackupStoreException), failure?.GetType());
+            if (left > 0)
+                return;
+        }
+    }
+
+    [Fact]
+    public async Task A_read_that_breaks_off_is_repeated()
+    {
+        await AddBackupsAsync(4);
+        var reads = 0;
+        _objects.BeforeRequest = (request, _) => request == "ReadAsync" && ++reads % 3 > 0 ? throw new EndOfStreamException() : Task.CompletedTask;
+        Assert.Equal(4, (await BackupVerification.RunAsync(_objects.Store, _place.Location)).RestorePoints.Count);
+    }
+
+    [Fact]
+    public async Task Only_the_headers_of_new_and_changed_objects_are_read_again()
+    {
+        await AddBackupsAsync(20);
+        var (directory, reads) = (await BackupDirectory.OpenAsync(_place, default), 0);
+        await AddBackupsAsync(1);
+        _objects.Objects[$"p/{directory.Backups[3].Name}"] = new byte[directory.Backups[3].Length];
+        _objects.BeforeRequest = (request, _) => Task.FromResult(reads += request == "ReadAsync" ? 1 : 0);
+        directory = await directory.RefreshAsync(default);
+        Assert.Equal((2, 21, 20, 0L), (reads, directory.Backups.Count, directory.Moments.Count, _memory.BytesOf(MemoryPart.Backups)));
+    }
+
+    [Fact]
+    public async Task A_request_to_a_silent_store_ends_at_its_deadline_or_with_its_caller()
+    {
+        _objects.BeforeRequest = (_, token) => new TaskCompletionSource().Task.WaitAsync(token);
+        var failure = await Assert.ThrowsAsync<BackupStoreException>(() => Open(UploadParts.Default, _clock).ListAsync(default));
+        Assert.Equal("the store of s3://b/p has not answered within 30 s", failure.Message);
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => _place.ListAsync(new(canceled: true)));
+    }
+
+    [Fact]
+    public async Task No_text_of_an_SDK_is_passed_on()
+    {
+        foreach (var thrown in new[] { MemoryObjects.Refusal(400, "?sig=hush"), new InvalidOperationException("hush", new IOException("hush")) })
+        {
+            _objects.BeforeRequest = (_, _) => throw thrown;
+            Assert.DoesNotMatch("hush", $"{await Assert.ThrowsAsync<BackupStoreException>(() => _place.ListAsync(default))}");
+        }
+    }
+
+    [Theory]
+    [InlineData("s3://id:hush@b/p", "wrong URL")]
+    [InlineData("s3://id:hush/more@b/p", "wrong URL")]
+    [InlineData("azblob://c/p?sig=hush", "wrong URL")]
+    [InlineData("s3://", "wrong URL")]
+    [InlineData("s3://b/../hush", "wrong URL")]
+    [InlineData("s3://b/$hush", "wrong URL")]
+    [InlineData("gs://b/hush", "allowed: a path")]
+    [InlineData("S3://b/hush/", "RaftKv.Backup.S3")]
+    public void A_wrong_URL_is_refused_and_not_repeated(string location, string advice)
+    {
+        Action[] starts = [() => new RaftKvOptions { ArchiveDirectory = location }.Validate(),
+            () => new RaftKvOptions { RestoreFrom = location }.Validate()];
+        Assert.All(starts, start => Assert.Matches($"^(?!.*hush).*{advice}", Assert.Throws<ArgumentException>(start).Message));
+    }
+
+    private static Task<long> CreateAsync(BucketPlace place, byte[] content) =>
+        place.CreateAsync("file", stream => stream.WriteAsync(content).AsTask(), default);
+
+    private BucketPlace Open(UploadParts parts, TimeProvider clock) =>
+        new(new(_objects.Store, clock), new("s3", "b", "p")) { Parts = parts, Memory = _memory };
+
+    private async Task AddBackupsAsync(int count)
+    {
+        for (var i = 0; i < count; i++)
+            await new ClusterBackup(new MemoryCuts(_clock), 1, null, _clock).CreateFileAsync(_place, new(), default, default);
+    }
+}
