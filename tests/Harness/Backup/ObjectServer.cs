@@ -1,7 +1,5 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using System.Net;
-using System.Net.Sockets;
 using Amazon.Runtime;
 using Amazon.S3;
 using Azure.Storage.Blobs;
@@ -26,7 +24,7 @@ public sealed class ObjectServer : IAsyncDisposable
     private readonly string _scheme;
     private readonly int _port = FreePorts.Take();
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-objects-").FullName;
-    private readonly ConcurrentQueue<string?> _output = [];
+    private readonly ConcurrentQueue<string> _output = [];
     private Process? _process;
 
     static ObjectServer() => Environment.SetEnvironmentVariable("AWS_EC2_METADATA_DISABLED", "true");
@@ -84,23 +82,22 @@ public sealed class ObjectServer : IAsyncDisposable
     /// <summary>Starts the stopped server at its port, and returns when it serves.</summary>
     public async Task ResumeAsync()
     {
+        var listening = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         _process = Process.Start(DescribeStart())!;
-        _process.OutputDataReceived += (_, line) => _output.Enqueue(line.Data);
-        _process.ErrorDataReceived += (_, line) => _output.Enqueue(line.Data);
+        _process.OutputDataReceived += (_, line) => Record(line.Data ?? "");
+        _process.ErrorDataReceived += (_, line) => Record(line.Data ?? "");
         _process.BeginOutputReadLine();
         _process.BeginErrorReadLine();
-        for (var began = Stopwatch.GetTimestamp(); ; await Task.Delay(100))
+        if (await Task.WhenAny(listening.Task, _process.WaitForExitAsync()).WaitAsync(Patience) != listening.Task)
+            throw new InvalidOperationException($"the object store has not started: {string.Join('\n', _output)}");
+        await CreateBucketAsync();
+
+        void Record(string line)
         {
-            try
-            {
-                await CreateBucketAsync();
-                return;
-            }
-            catch (Exception e)
-            {
-                if (_process.HasExited || Stopwatch.GetElapsedTime(began) > Patience)
-                    throw new InvalidOperationException($"the object store has not started: {string.Join('\n', _output)}", e);
-            }
+            _output.Enqueue(line);
+            // Both servers print their endpoint when they serve.
+            if (line.Contains(EndpointOf(_port), StringComparison.Ordinal))
+                listening.TrySetResult();
         }
     }
 
@@ -116,9 +113,9 @@ public sealed class ObjectServer : IAsyncDisposable
 
     private static BlobServiceClient ConnectAzure(int port, string secret) => new(ConnectionOf(port, secret), new() { Retry = { MaxRetries = 0 } });
 
-    private static AmazonS3Client ConnectS3(int port, string secret) => new(
+    private static AmazonS3Client ConnectS3(int port, string secret, int retries = 0) => new(
         new BasicAWSCredentials(User, secret),
-        new AmazonS3Config { ServiceURL = EndpointOf(port), ForcePathStyle = true, AuthenticationRegion = Region, MaxErrorRetry = 0 });
+        new AmazonS3Config { ServiceURL = EndpointOf(port), ForcePathStyle = true, AuthenticationRegion = Region, MaxErrorRetry = retries });
 
     private static string? FindProgram(string scheme)
     {
@@ -134,7 +131,7 @@ public sealed class ObjectServer : IAsyncDisposable
 
     private ProcessStartInfo DescribeStart()
     {
-        string[] arguments = _scheme == S3 ? ["server", "data", "--address", $"127.0.0.1:{_port}", "--certs-dir", "certs", "--quiet"] :
+        string[] arguments = _scheme == S3 ? ["server", "data", "--address", $"127.0.0.1:{_port}", "--certs-dir", "certs"] :
         [
             "--blobHost", "127.0.0.1", "--blobPort", $"{_port}", "--blobKeepAliveTimeout", "600", "--inMemoryPersistence", "--disableTelemetry",
             "--skipApiVersionCheck", "--silent",
@@ -152,15 +149,14 @@ public sealed class ObjectServer : IAsyncDisposable
 
     private async Task CreateBucketAsync()
     {
-        using (var probe = new TcpClient())
-            await probe.ConnectAsync(IPAddress.Loopback, _port);
         if (_scheme == Azure)
         {
             await ConnectAzure(_port, Secret).GetBlobContainerClient(Bucket).CreateIfNotExistsAsync();
             return;
         }
 
-        using var client = ConnectS3(_port, Secret);
+        // MinIO can answer 503 while it completes its start.
+        using var client = ConnectS3(_port, Secret, retries: 8);
         if ((await client.ListBucketsAsync()).Buckets is null or [])
             await client.PutBucketAsync(Bucket);
     }
