@@ -44,11 +44,37 @@ public sealed class PartitionRequestTests
         async tenant => Assert.Equal((600L, 0L), (await tenant.DeleteRangeAsync(KeyRange.All), await tenant.CountAsync(KeyRange.All))));
 
     [Fact]
+    public async Task Ranges_follow_a_partition_that_moves_before_every_third_request()
+    {
+        using var groups = CreateGroups();
+        var tenants = OnNode(groups);
+        var keys = await RangeTests.FillAsync(await tenants.CreateAsync("orders", new TenantSettings { Partitions = 1 }), "k", 600);
+        var requests = 0;
+        var heldUp = new HeldUpExecutor(groups)
+        {
+            Before = operation => operation.Group != 0 && IsOfRange(CommandEnvelope.Kind(operation.Command.Span)) && ++requests % 3 == 0
+                ? MoveAsync : null,
+        };
+        var tenant = OnNode(heldUp).Open("orders");
+        var scan = tenant.ScanAsync(KeyRange.All, new() { PageSize = 150, Reverse = true });
+        Assert.Equal(Enumerable.Reverse(keys), await scan.Select(e => e.Name).ToListAsync());
+        for (var i = 0; i < 3; i++)
+            Assert.Equal(600, await tenant.CountAsync(KeyRange.All));
+        Assert.Equal((600L, 0L), (await tenant.DeleteRangeAsync(KeyRange.All), await tenant.CountAsync(KeyRange.All)));
+
+        static bool IsOfRange(CommandKind kind) => kind is CommandKind.Scan or CommandKind.CountRange or CommandKind.Batch;
+
+        async Task MoveAsync()
+        {
+            await tenants.BeginMoveAsync("orders", 0, (await tenants.DescribeAsync("orders")).Groups[0] == 1 ? 2u : 1u);
+            await tenants.EndMovesAsync(groups);
+        }
+    }
+
+    [Fact]
     public async Task A_deletion_spares_a_lock_that_has_replaced_a_listed_key()
     {
-        using var groups = new SeparateGroups(2);
-        for (var group = 0u; group <= 2; group++)
-            groups[group].FeatureLevel = FeatureLevel.Current;
+        using var groups = CreateGroups();
         var tenant = await OnNode(groups).CreateAsync("orders", new TenantSettings { Partitions = 1 });
         await RangeTests.FillAsync(tenant, "k", 2);
         var heldUp = new HeldUpExecutor(groups) { Before = operation => operation.Kind == OperationKind.Write ? ReplaceAsync : null };
@@ -90,15 +116,21 @@ public sealed class PartitionRequestTests
             Assert.False(await tenant.UnguardAsync(Names[0]));
         });
 
+    private static SeparateGroups CreateGroups()
+    {
+        var groups = new SeparateGroups(2);
+        for (var group = 0u; group <= 2; group++)
+            groups[group].FeatureLevel = FeatureLevel.Current;
+        return groups;
+    }
+
     private static TenantDirectory OnNode(IOperationExecutor groups) => new(groups, static () => Ring, new CommandLimits(), TimeSpan.FromMinutes(1));
 
     private static async Task SplitAtEachRequestAsync(CommandKind kind, Func<Tenant, string, Task> add, Func<Tenant, Task> check)
     {
         for (var splitAt = 1; ; splitAt++)
         {
-            using var groups = new SeparateGroups(2);
-            for (var group = 0u; group <= 2; group++)
-                groups[group].FeatureLevel = FeatureLevel.Current;
+            using var groups = CreateGroups();
             var tenants = OnNode(groups);
             var tenant = await tenants.CreateAsync("orders", new TenantSettings { Partitions = 2 });
             foreach (var name in Names)

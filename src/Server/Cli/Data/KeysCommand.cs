@@ -28,7 +28,8 @@ internal static class KeysCommand
           raftkv kv put session:7 ada --ttl 20m
           raftkv kv get color
           raftkv kv scan session:
-          raftkv kv scan orders/ --reverse --limit 10 --values
+          raftkv kv scan orders/ --limit 10 --reverse
+          raftkv kv scan orders/ --values
           raftkv kv watch orders/
         """)
     {
