@@ -1,6 +1,5 @@
 using Microsoft.AspNetCore.Diagnostics;
 using RaftKv.Hosting;
-using RaftKv.Hosting.Indexes;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
 

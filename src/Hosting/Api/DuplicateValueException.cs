@@ -1,7 +1,7 @@
 using System.Text;
 using RaftKv.Engine;
 
-namespace RaftKv.Hosting.Indexes;
+namespace RaftKv.Hosting;
 
 /// <summary>Two records have, or would have, the same values in a unique index. No record was changed.</summary>
 public sealed class DuplicateValueException : RaftKvException

@@ -1,4 +1,4 @@
-namespace RaftKv.Hosting.Indexes;
+namespace RaftKv.Hosting;
 
 /// <summary>Two records with the same values in a unique index.</summary>
 public sealed class IndexDuplicate

@@ -1,6 +1,6 @@
 using RaftKv.Engine;
 
-namespace RaftKv.Hosting.Indexes;
+namespace RaftKv.Hosting;
 
 /// <summary>The index does not exist, or its build has not ended. <c>AddIndexAsync</c> makes it ready.</summary>
 public sealed class IndexNotReadyException : RaftKvException

@@ -2,7 +2,6 @@ using System.Runtime.ExceptionServices;
 using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
-using RaftKv.Hosting.Indexes;
 using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Requests;

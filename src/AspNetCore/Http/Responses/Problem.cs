@@ -6,7 +6,6 @@ using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
-using RaftKv.Hosting.Indexes;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
