@@ -163,6 +163,8 @@ public sealed class ClientPortFuzzTests : IAsyncLifetime
             into => SetGuardCommand.Encode(into, "{g}/"u8, "{g}"u8, isTagged: true),
             into => WatchCommand.Encode(into, 20, 100, false, "k"u8),
             into => QueueAddCommand.Encode(into, QueueKeys.Encode("{q}"u8), generator.Value(), 0, generator.Key()),
+            into => QueuePostCommand.Encode(into, PostMode.Shared, QueueKeys.Encode("{q}"u8), generator.Value(), 0, generator.Key()),
+            into => QueueCancelCommand.Encode(into, QueueKeys.Encode("{q}"u8), "id"u8),
             into => QueueExchangeCommand.Encode(
                 into, RawClient.Encode(take => QueueTakeCommand.Encode(take, withDead, 1, 2, 2, 1)), [], new byte[20]),
             into => QueueCompleteCommand.Encode(into, QueueKeys.Encode("{q}"u8), "000000000000000100000"u8, 1),

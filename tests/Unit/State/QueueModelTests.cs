@@ -12,7 +12,7 @@ using static RaftKv.Tests.Unit.State.QueueDriver;
 
 namespace RaftKv.Tests.Unit.State;
 
-/// <summary>One model describes a queue at feature level 3, during its conversion, and at level 4.</summary>
+/// <summary>One model describes a queue at feature level 3, during its conversion, and at the later levels.</summary>
 public sealed class QueueModelTests : IDisposable
 {
     private const int Steps = 700;
@@ -22,6 +22,7 @@ public sealed class QueueModelTests : IDisposable
     private readonly List<(Message Message, ulong Token)> _deliveries = [];
     private Random _random = null!;
     private int _added;
+    private long _wallLead;
 
     public void Dispose() => _group.Dispose();
 
@@ -32,15 +33,20 @@ public sealed class QueueModelTests : IDisposable
     [InlineData(4, 30)]
     [InlineData(5, 150)]
     [InlineData(6, 400)]
-    public void Random_commands_have_the_effects_of_a_model(int seed, int upgradeAt)
+    [InlineData(7, 0, 5)]
+    [InlineData(8, 0, 5)]
+    [InlineData(9, 100, 5)]
+    public void Random_commands_have_the_effects_of_a_model(int seed, int upgradeAt, int level = 4)
     {
         _random = new Random(seed);
         for (var step = 0; step < Steps; step++)
         {
             if (step == 0 || step == upgradeAt)
-                _group.Apply(into => SetFeatureLevelCommand.Encode(into, step == upgradeAt ? 4 : 3));
+                _group.Apply(into => SetFeatureLevelCommand.Encode(into, step == upgradeAt ? level : 3));
             _group.Time += _random.Next(3) == 0 ? _random.Next(40) : 0;
             RunCommand();
+            if (_group.Machine.Level >= 5)
+                RunReminderCommand();
             var wait = Ordered(isDead: false).Select(m => Math.Max(m.Due - _group.Time, 0)).FirstOrDefault(int.MaxValue);
             var peek = _group.Run(Peek);
             Assert.Equal((wait, Math.Max(wait - 7, 0)), (peek.Number, QueuePeekCommand.ReadWait(peek, _group.Time + 7)));
@@ -95,6 +101,30 @@ public sealed class QueueModelTests : IDisposable
         }
     }
 
+    private void RunReminderCommand()
+    {
+        var id = $"id{_random.Next(9)}";
+        switch (_random.Next(8))
+        {
+            case < 3:
+                var (value, wait, isNew) = ($"{_added++}", _random.Next(-50, 300), !_messages.Exists(m => m.HeldId == id));
+                var date = QueuePostCommand.DelayUntil(_group.Time + _wallLead + wait);
+                if (isNew)
+                    _messages.Add(new Message(value, _group.Time) { HeldId = id, Due = _group.Time + Math.Max(wait, 0), HasDate = wait > 0 });
+                Assert.Equal(isNew ? 1 : 0, _group.Run(Post(value, date, id, PostMode.Plain)).Number);
+                break;
+            case 3:
+                Assert.Equal(_messages.RemoveAll(m => m.HeldId == id), _group.Run(Cancel(id)).Number);
+                break;
+            case 4:
+                var lead = _random.Next(-200, 200);
+                _group.Run(into => SetWallLeadCommand.Encode(into, lead));
+                _messages.FindAll(m => m.WaitsForDate).ForEach(m => m.Due -= lead - _wallLead);
+                _wallLead = lead;
+                break;
+        }
+    }
+
     private void CheckViews()
     {
         foreach (var isDead in new[] { false, true })
@@ -105,7 +135,9 @@ public sealed class QueueModelTests : IDisposable
                     .Select(b => (Text(b.Value), b.DueAt, b.State.Attempts, b.State.Token, Text(b.State.Error), b.State.Origin)));
         }
 
-        var members = _group.Browse("q").ConvertAll(b => (Number: Text(b.Number), Due: b.DueAt));
+        var members = _group.Browse("q")
+            .Zip(Ordered(isDead: false), (b, m) => (Number: Text(b.Number), Due: b.DueAt + (m.WaitsForDate ? DatedMessages.Base + _wallLead : 0)))
+            .OrderBy(m => m.Due).ToList();
         var (skipped, from) = (_random.Next(members.Count), _group.Time - _random.Next(99));
         Assert.Equal(members[skipped..], _group.ReadMembers(MemberRange.All with { Start = skipped }));
         Assert.Equal(Enumerable.Reverse(members), _group.ReadMembers(MemberRange.All with { Descending = true }));
@@ -220,5 +252,9 @@ public sealed class QueueModelTests : IDisposable
         public ulong Token { get; set; }
 
         public bool IsDead { get; set; }
+
+        public bool HasDate { get; init; }
+
+        public bool WaitsForDate => HasDate && HeldId != "";
     }
 }

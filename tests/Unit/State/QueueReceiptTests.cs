@@ -17,7 +17,7 @@ using static RaftKv.Tests.Unit.State.QueueDriver;
 namespace RaftKv.Tests.Unit.State;
 
 /// <summary>Transactions over several groups that complete the messages a and b.</summary>
-public sealed class QueueReceiptTests : IDisposable
+public sealed partial class QueueReceiptTests : IDisposable
 {
     private const uint Partition = 5;
 

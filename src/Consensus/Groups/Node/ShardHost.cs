@@ -60,6 +60,12 @@ internal sealed class ShardHost(NodeRuntime runtime, ulong self, WalWriter write
 
     public void OnClocksCompared() => clockKeeper.SaveIfChanged(this, runtime.Views);
 
+    public void OnClocksSet()
+    {
+        foreach (var shard in runtime.Shards)
+            shard.Inbox.Post(shard.Context.Replicas.ScheduleAll);
+    }
+
     public void OnUnknownItem(ulong peer, string what, int kind) => _unknown.Add(peer, what, kind);
 
     public bool HasReadGroups(ulong node) => node == self || _groupsRead.GetValueOrDefault(node) >= Groups.Version;

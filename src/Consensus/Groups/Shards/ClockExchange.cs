@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Engine.Budgets;
@@ -17,6 +18,7 @@ internal sealed class ClockExchange(int shard, ShardContext context)
 
     private readonly bool _isFirstShard = shard == 0;
     private long _next = long.MinValue;
+    private long _announcedReference = LogClock.Unknown;
 
     public long NextDeadline => _isFirstShard ? _next : long.MaxValue;
 
@@ -54,6 +56,12 @@ internal sealed class ClockExchange(int shard, ShardContext context)
         context.WallClocks.UpdateOwn(now);
         SendReports();
         context.Host.OnClocksCompared();
+        var change = context.WallClocks.LeadOver(_announcedReference);
+        if (change is > -GroupTime.LargestIgnoredLead and < GroupTime.LargestIgnoredLead)
+            return;
+        _announcedReference = context.WallClocks.Reference;
+        if (change is not null)
+            context.Host.OnClocksSet();
     }
 
     /// <summary>Reads the reports in a frame; false if they are not readable.</summary>

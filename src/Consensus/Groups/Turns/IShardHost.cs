@@ -46,6 +46,11 @@ internal interface IShardHost
     {
     }
 
+    /// <summary>The wall clocks of a majority were set. Idle shards have no timer by which their leaders would notice it.</summary>
+    void OnClocksSet()
+    {
+    }
+
     /// <summary>True if a node uses a list of groups that is at least as new as this node's. From any thread.</summary>
     bool HasReadGroups(ulong node) => true;
 

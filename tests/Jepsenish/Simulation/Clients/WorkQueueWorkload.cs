@@ -48,6 +48,8 @@ internal sealed class WorkQueueWorkload(Cluster cluster) : IWorkload
             _ledgers[client.Group] = ledger = new MessageLedger();
         return client.Random.Below(20) switch
         {
+            < 6 when HasLevel5(process) => PostAsync(client, process, ledger.Add()),
+            6 when HasLevel5(process) && ledger.Last is { } last => CancelAsync(client, process, last),
             < 10 => AddAsync(client, process, ledger.Add()),
             < 19 => WorkAsync(client, process, ledger),
             _ => SendAsync(client, process, "revival",
@@ -70,6 +72,36 @@ internal sealed class WorkQueueWorkload(Cluster cluster) : IWorkload
         var value = Encoding.UTF8.GetBytes(message.Name + new string('.', client.Random.Pick([0, 0, 0, 300])));
         var delay = client.Random.Pick([0, 0, 0, 200]);
         (message.Addition, _) = await SendAsync(client, process, "add", into => QueueAddCommand.Encode(into, QueueKeys.Encode(Queue), value, delay));
+    }
+
+    /// <summary>Adds a message under its name as the id, in a transaction that also notes it in the hash.</summary>
+    private async Task PostAsync(Client client, Process process, MessageLedger.Message message)
+    {
+        var name = Encoding.UTF8.GetBytes(message.Name);
+        var now = process.Node.Runtime.TimeOf(0);
+        var delay = client.Random.Pick([0, 0, 200, QueuePostCommand.DelayUntil(now.ToWall(now.Now) + client.Random.Between(0, 400))]);
+        message.IsPosted = true;
+        (message.Addition, _) = await SendAsync(client, process, "post", usesDone: true, encode: into =>
+        {
+            var batch = new BatchBuilder(into, allOrNothing: true);
+            batch.Add(Encoded(post => QueuePostCommand.Encode(post, PostMode.Shared, QueueKeys.Encode(Queue), name, delay, name)));
+            batch.Add(Encoded(note => HashIncrementCommand.Encode(note, Done, Encoding.UTF8.GetBytes(message.Note), 1)));
+        });
+    }
+
+    private async Task CancelAsync(Client client, Process process, MessageLedger.Message message)
+    {
+        var usesDone = client.Random.Chance(500);
+        var (outcome, result) = await SendAsync(client, process, "cancel", usesDone: usesDone, encode: into =>
+        {
+            var batch = new BatchBuilder(into, allOrNothing: true);
+            batch.Add(Encoded(cancel => QueueCancelCommand.Encode(cancel, QueueKeys.Encode(Queue), Encoding.UTF8.GetBytes(message.Name))));
+            if (usesDone)
+                batch.Add(Encoded(note => HashIncrementCommand.Encode(note, Done, "cancellations"u8, 1)));
+        });
+        message.MayBeCancelled |= outcome == EventType.Info && message.IsPosted;
+        if (outcome == EventType.Ok && new CommandResult(result).Batch is var parts && parts.MoveNext())
+            message.Cancellations += (int)parts.Current.Number;
     }
 
     private async Task WorkAsync(Client client, Process process, MessageLedger ledger)
@@ -207,6 +239,8 @@ internal sealed class WorkQueueWorkload(Cluster cluster) : IWorkload
 
         batch.Add(Encoded(read => ElementScanCommand.Encode(read, ValueKind.Hash, Done, ElementPage.All)));
     }
+
+    private static bool HasLevel5(Process process) => process.Node.Runtime.FeatureLevel >= 5;
 
     private static bool HasLevel4(Process process) => process.IsAlive && process.Node.Runtime.FeatureLevel >= 4;
 

@@ -43,6 +43,28 @@ public sealed class ClockTests
         AssertTimesToLiveHold(stage);
     });
 
+    [Theory]
+    [InlineData(HourInMilliseconds)]
+    [InlineData(-HourInMilliseconds)]
+    public void The_dates_of_messages_follow_the_wall_clocks_of_a_majority(long jump) => Stage.Play(Stage.Nodes(3), stage =>
+    {
+        var leader = stage.AwaitLeader();
+        stage.Ask(leader, "SET", "plain", "1");
+        leader.Clock.Jump(jump);
+        AssertLead(0);
+        stage.Others(leader)[0].Clock.Jump(jump);
+        AssertLead(jump);
+        stage.Kill(leader);
+        stage.Start(leader);
+        AssertLead(jump);
+
+        void AssertLead(long expected)
+        {
+            stage.Pass(10 * Second);
+            Assert.All(stage.Machines, machine => Assert.InRange(Stage.Replica(machine).Machine.WallLead, expected - 1_000, expected + 1_000));
+        }
+    });
+
     /// <summary>The result is the same before and after restarts, on followers and leaders, and through every node.</summary>
     [Theory]
     [InlineData(HourInMilliseconds)]

@@ -44,6 +44,9 @@ public sealed class NginxTests(Browser browser) : IClassFixture<Browser>, IDispo
             await tenant.Queue(name).DeadLetters.EnqueueAsync("m");
             await ExpectAsync(ExitCode.Ok, "queue", "retry", name);
             Assert.Equal("m", (await tenant.Queue(name).PeekAsync().SingleAsync()).Value);
+            await tenant.Queue(name).EnqueueAsync("r", new() { Id = name });
+            await ExpectAsync(ExitCode.Ok, "queue", "cancel", name, "--id", name);
+            await ExpectAsync(ExitCode.Failed, "queue", "cancel", name, "--id", name);
             await using var held = await tenant.LockAsync(name + "1");
             await ExpectAsync(ExitCode.Ok, "lock", "info", name + "1");
         }
