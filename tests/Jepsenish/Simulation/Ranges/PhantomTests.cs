@@ -13,7 +13,7 @@ public sealed class PhantomTests
     public void Scans_stay_serializable_through_faults_splits_moves_and_rollbacks()
     {
         var tally = Run(from: 3, count: 14);
-        string[] outcomes = ["met split ok", "met move ok", "met rollback ok", "range transaction info", "client break info"];
+        string[] outcomes = ["met duel ok", "met split ok", "met move ok", "met rollback ok", "range transaction info", "client break info"];
         Assert.All(outcomes, outcome => Assert.True(tally.HasOutcome(outcome), outcome));
     }
 

@@ -41,6 +41,13 @@ internal sealed class RangeAttempt(Tenant tenant, TenantTransaction transaction,
             Put(slot);
     }
 
+    /// <summary>Scans the range of one key, and puts another key.</summary>
+    public async Task CrossAsync(int scanned, int written)
+    {
+        await ScanKeysAsync(Selection.Of(scanned), DrawLimit());
+        Put(written);
+    }
+
     private int DrawLimit() => random.Pick([1, 2, int.MaxValue, int.MaxValue]);
 
     private Selection DrawScores()

@@ -30,17 +30,23 @@ internal sealed class RangeCall(IProcess process, Tenant tenant, SeededRandom ra
 
     public Task<bool> ReplaceAllAsync() => TransactAsync(attempt => attempt.ReplaceAllAsync(), TimeSpan.FromSeconds(30));
 
-    /// <summary>Writes one key without a transaction.</summary>
-    public Task<bool> WriteAsync() => RunAsync("write", async () =>
+    /// <summary>Runs one side of a <see cref="RangeDuel"/>. Its commit waits up to 200 ms for the scan of the other side.</summary>
+    public Task<bool> CrossAsync(int scanned, int written, Action onScanned, Func<bool> mayCommit) => TransactAsync(async attempt =>
     {
-        var slot = random.Below(Keys);
-        if (random.Chance(400))
-        {
-            _steps = [new RangeStep.Delete(Selection.Of(slot))];
-            await tenant.DeleteAsync(NameOf(slot), new() { Timeout = Timeout });
-            return;
-        }
+        await attempt.CrossAsync(scanned, written);
+        onScanned();
+        for (var left = 200; left > 0 && !mayCommit(); left--)
+            await SleepAsync(Millisecond);
+    }, Timeout);
 
+    public Task<bool> DeleteAsync(int slot) => RunAsync("write", async () =>
+    {
+        _steps = [new RangeStep.Delete(Selection.Of(slot))];
+        await tenant.DeleteAsync(NameOf(slot), new() { Timeout = Timeout });
+    });
+
+    public Task<bool> PutAsync(int slot) => RunAsync("write", async () =>
+    {
         var content = DrawContent(random, slot);
         _steps = [new RangeStep.Put(slot, content)];
         await tenant.PutAsync(NameOf(slot), TextOf(content), DrawExpiry(random, content) with { Timeout = Timeout });
@@ -72,12 +78,12 @@ internal sealed class RangeCall(IProcess process, Tenant tenant, SeededRandom ra
     }
 
     /// <summary>A few pauses are long enough for a whole move or restore.</summary>
-    private Task PauseAsync()
+    private Task PauseAsync() => random.Chance(100) ? SleepAsync(random.Time(1, random.Pick([5, 5, 100]) * Millisecond)) : Task.CompletedTask;
+
+    private Task SleepAsync(long time)
     {
-        if (!random.Chance(100))
-            return Task.CompletedTask;
         var over = new TaskCompletionSource();
-        process.After(random.Time(1, random.Pick([5, 5, 100]) * Millisecond), over.SetResult);
+        process.After(time, over.SetResult);
         return over.Task;
     }
 

@@ -41,9 +41,14 @@ internal sealed class RangeWorkload : IWorkload
         if (!_tenant.Exists || CreateCall(client) is not { } call)
             return;
         var changes = _tenant.Changes.Count;
-        if (client.Random.Chance(250))
+        if (client.Number == 1 && client.Random.Chance(500))
         {
-            await (client.Random.Chance(600) ? call.WriteAsync() : call.GetManyAsync());
+            await new RangeDuel(_cluster, client.Random, node => CallAt(node, client)).RunAsync();
+        }
+        else if (client.Random.Chance(250))
+        {
+            var slot = client.Random.Below(RangeKeys.Keys);
+            await (client.Random.Chance(400) ? call.GetManyAsync() : client.Random.Chance(600) ? call.PutAsync(slot) : call.DeleteAsync(slot));
         }
         else if (await call.TransactAsync(_setPerMille))
         {
@@ -81,18 +86,19 @@ internal sealed class RangeWorkload : IWorkload
 
     private RangeCall? CreateCall(Client client)
     {
-        var random = new SeededRandom(client.Random.Next());
         if (_cluster.Remote.MachineOf(client.Number)?.Process is { } remote)
-            return new(remote, remote.Open(RangeTenant.Name), random, _history);
-        if (_cluster.Running.ToList() is not [_, ..] running)
-            return null;
-        var node = random.Pick(running);
+            return new(remote, remote.Open(RangeTenant.Name), new SeededRandom(client.Random.Next()), _history);
+        return _cluster.Running.ToList() is [_, ..] running ? CallAt(client.Random.Pick(running), client) : null;
+    }
+
+    private RangeCall CallAt(Process node, Client client)
+    {
         if (!_handles.TryGetValue(node, out var handle))
         {
             handle = new Tenant(new SimulatedExecutor(node), node.RouterOf(RangeTenant.Name), CommandLimits.Default, TimeSpan.FromSeconds(2));
             _handles.Add(node, handle);
         }
 
-        return new(node, handle, random, _history);
+        return new(node, handle, new SeededRandom(client.Random.Next()), _history);
     }
 }
