@@ -46,7 +46,8 @@ public sealed class ClockTests
     [Theory]
     [InlineData(HourInMilliseconds)]
     [InlineData(-HourInMilliseconds)]
-    public void The_dates_of_messages_follow_the_wall_clocks_of_a_majority(long jump) => Stage.Play(Stage.Nodes(3), stage =>
+    public void The_dates_of_messages_follow_the_wall_clocks_of_a_majority(long jump) =>
+    Stage.Play(Stage.Nodes(3) with { Shards = 2, UpgradedAt = 1 }, stage =>
     {
         var leader = stage.AwaitLeader();
         stage.Ask(leader, "SET", "plain", "1");
