@@ -16,7 +16,7 @@ internal abstract class BufferedCollection(TenantTransaction transaction, byte[]
     private readonly List<Action<PooledBuffer>> _commands = [];
 
     // The commands, and between them the checks of the reads that have seen them.
-    private readonly List<(Action<PooledBuffer> Encode, bool IsWrite)> _commit = [];
+    private readonly List<(Action<PooledBuffer> Encode, Action<CommandResult>? OnChecked)> _commit = [];
 
     // Position of the last command that removes the key; -1 if there is none.
     private int _clearedAt = -1;
@@ -67,16 +67,24 @@ internal abstract class BufferedCollection(TenantTransaction transaction, byte[]
     {
     }
 
-    public void AddWrites(TenantBatch batch) => _commit.ForEach(command => batch.AddForCollection(key, command.Encode, command.IsWrite));
+    public void AddWrites(TenantBatch batch)
+    {
+        foreach (var (encode, onChecked) in _commit)
+        {
+            if (onChecked is not null)
+                (Transaction.ResultReaders ??= [])[batch.Count] = onChecked;
+            batch.AddForCollection(key, encode, isWrite: onChecked is null);
+        }
+    }
 
     protected virtual void Add(Action<PooledBuffer> command)
     {
         _commands.Add(command);
-        _commit.Add((command, true));
+        _commit.Add((command, null));
     }
 
     /// <summary>Adds a command that fails the commit if a read after the writes so far has another answer.</summary>
-    protected void AddCheck(Action<PooledBuffer> check) => _commit.Add((check, false));
+    protected void AddCheck(Action<PooledBuffer> check, Action<CommandResult> onChecked) => _commit.Add((check, onChecked));
 
     /// <summary>Runs a call that only adds commands, and so needs no request.</summary>
     protected ValueTask WriteUnseen(Action write, RequestOptions options, CancellationToken cancellationToken)

@@ -36,10 +36,12 @@ internal sealed class BufferedSortedSet(TenantTransaction transaction, byte[] ke
     {
         using var call = Transaction.BeginCall(Key, default, cancellationToken);
         var scanned = new ScannedMembers();
-        var answer = await ReadAsync(query, cancellationToken, isLaterPage, scanned.AreSame).ConfigureAwait(false);
+        var answer = await ReadAsync(query, cancellationToken, isLaterPage, scanned.TryConfirm).ConfigureAwait(false);
         Transaction.CountCommand(query.Length);
         Transaction.CheckedPageBytes += answer.Items.Length;
-        AddCheck(into => SortedSetRequireCommand.Encode(into, query, answer.Items, scanned.Use));
+        AddCheck(
+            into => SortedSetRequireCommand.Encode(into, query, answer.Items, scanned.Use),
+            result => scanned.MovePlaces(new MemberPage(answer.Items), new MemberPage(result.Body)));
         return (answer, scanned);
     }
 

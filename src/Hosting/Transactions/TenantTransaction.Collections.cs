@@ -38,6 +38,9 @@ public sealed partial class TenantTransaction
     /// <summary>Length of the pages of sorted sets that the commit checks.</summary>
     internal long CheckedPageBytes { get; set; }
 
+    /// <summary>Callbacks for the results of a successful commit, by the number of their command; null if there is none.</summary>
+    internal Dictionary<int, Action<CommandResult>>? ResultReaders { get; set; }
+
     /// <summary>True if the cluster has the feature level of a command.</summary>
     internal bool CanCommit(CommandKind kind) => _client.Executor.FeatureLevel >= FeatureLevel.Of(kind);
 

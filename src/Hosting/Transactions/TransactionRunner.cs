@@ -204,7 +204,7 @@ internal static class TransactionRunner
         try
         {
             var (outcome, changed) = await client.SendAsync<(BatchOutcome, byte[]?)>(
-                batch, OperationKind.Write, retry.Left, ReadCommit, cancellationToken).ConfigureAwait(false);
+                batch, OperationKind.Write, retry.Left, o => ReadCommit(o, transaction), cancellationToken).ConfigureAwait(false);
             if (!outcome.Succeeded)
                 return changed is null ? batch.ConditionAt(outcome.FailedCondition).Key : changed;
             transaction.OnCommitted();
@@ -242,8 +242,18 @@ internal static class TransactionRunner
     }
 
     /// <summary>Also returns the key of a change in an element or a range. Only their conditions are commands of the batch.</summary>
-    private static (BatchOutcome, byte[]?) ReadCommit(PendingOperation<(BatchOutcome, byte[]?)> operation) =>
-        ReadResult(operation) is { Status: ResultStatus.ConditionFailed, FailedOnCondition: false }
-            ? (new BatchOutcome(false, 0, -1), TenantChecks.FindFailedKey(operation))
-            : (WriteFences.ReadBatch(operation), null);
+    private static (BatchOutcome, byte[]?) ReadCommit(PendingOperation<(BatchOutcome, byte[]?)> operation, TenantTransaction transaction)
+    {
+        var result = ReadResult(operation);
+        if (result is { Status: ResultStatus.ConditionFailed, FailedOnCondition: false })
+            return (new BatchOutcome(false, 0, -1), TenantChecks.FindFailedKey(operation));
+        if (result.Status == ResultStatus.Ok && transaction.ResultReaders is { } readers)
+        {
+            var results = result.Batch;
+            for (var number = 0; results.MoveNext(); number++)
+                readers.GetValueOrDefault(number)?.Invoke(results.Current);
+        }
+
+        return (WriteFences.ReadBatch(operation), null);
+    }
 }

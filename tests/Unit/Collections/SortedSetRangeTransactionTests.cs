@@ -85,6 +85,30 @@ public sealed class SortedSetRangeTransactionTests : IAsyncLifetime
     public async Task The_pages_of_a_scan_leave_no_gap(double score, int runs) =>
         Assert.Equal(runs, await CountRunsAsync(1_200, writes: true, async set => await set.ScanByScoreAsync(0, 1_100).CountAsync(), "new", score));
 
+    [ApiTheory]
+    [InlineData(0)]
+    [InlineData(6)]
+    public async Task Places_that_are_first_read_after_the_delegate_agree_with_its_other_reads(int writes)
+    {
+        await Room.PutAsync("a", 5);
+        await Room.PutAsync("b", 5);
+        await Room.PutAsync("c", 6);
+        var runs = 0;
+        var members = await _tenant.TransactAsync(async tx =>
+        {
+            var scanned = await Room.In(tx).ScanByScoreAsync(5, 6).ToListAsync();
+            runs++;
+            await Room.PutAsync("before", 1);
+            await _tenant.PutAsync("afterwards", "");
+            Assert.NotNull(await tx.GetAsync("afterwards"));
+            await tx.CountAsync(KeyRange.Prefix("key"));
+            for (var i = 0; i < writes; i++)
+                tx.Put($"key {i}", "");
+            return scanned;
+        });
+        Assert.Equal((1, "1:2 2:2 3:4"), (runs, string.Join(' ', members.Select(m => $"{m.Index}:{m.Rank}"))));
+    }
+
     private async Task<int> CountRunsAsync(int members, bool writes, Func<TenantSortedSet, Task> read, string member, double score)
     {
         await _tenant.TransactAsync(async tx =>

@@ -1,12 +1,15 @@
 using System.Text;
 using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Sessions;
 using RaftKv.Engine.State.Transactions;
 using Xunit;
 
@@ -72,6 +75,31 @@ public sealed class KeyReservationTests : IDisposable
         _node.Run(200);
         Assert.True(HasEnded(clear));
         Assert.Equal(ResultStatus.NotFound, new CommandResult(Run(_node.Read("a")).Result.Span).Status);
+    }
+
+    [Fact]
+    public void A_lock_in_a_reserved_range_is_acquired_and_only_a_clients_renewal_passes_a_waiting_write_under_it()
+    {
+        Reserve(1, "a-z", "a");
+        var acquire = Run(_node.Ask(into => AcquireLockCommand.Encode(into, "lock"u8, "owner"u8, 60_000, wait: false)));
+        Assert.True(HasEnded(acquire));
+        var token = LockClaimResult.Read(new CommandResult(acquire.Result.Span)).Token;
+        var write = Run(_node.Ask(into =>
+        {
+            using var put = new PooledBuffer();
+            PutCommand.Encode(put, "a"u8, "1"u8);
+            var batch = new BatchBuilder(into, allOrNothing: true);
+            batch.AddCondition("lock"u8, token | BatchCommand.LockFlag);
+            batch.Add(put.Span);
+        }));
+        var renewal = Run(_node.Ask(into => RenewLockCommand.Encode(into, "lock"u8, token, 60_000)));
+        var release = Run(_node.Ask(into => ReleaseLockCommand.Encode(into, "lock"u8, token)));
+        Assert.Equal((false, false, false), (HasEnded(write), HasEnded(renewal), HasEnded(release)));
+        var ofClient = renewal.Command.Span.ToArray();
+        CommandEnvelope.SetIdentity(ofClient, OwnedSession.NumberOf(OwnedSession.ForWrites(1), 1), 1, 0);
+        Assert.Equal(GateDecision.Propose, _node.Replica.Gate.Check(ofClient, _node.Now));
+        _node.Run(200);
+        Assert.Equal(ResultStatus.Ok, new CommandResult(write.Result.Span).Status);
     }
 
     [Fact]

@@ -3,6 +3,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
+using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Transactions;
 using Xunit;
@@ -77,6 +78,56 @@ public sealed class RangeGateTests : IDisposable
         Assert.Equal(ResultStatus.ConditionFailed, new CommandResult(other.Result.Span).Status);
     }
 
+    [Theory]
+    [InlineData("forward")]
+    [InlineData("reverse")]
+    [InlineData("count")]
+    public void A_scan_waits_for_and_delays_only_the_votes_that_write_into_its_range(string kind)
+    {
+        Propose(Put("b1"), isApplied: true);
+        Assert.Equal(ResultStatus.Ok, Prepare(Require("x", "y")));
+        var (around, before, behind) = (_node.Query(Scan('b', kind)), _node.Query(Scan('a', kind)), _node.Query(Scan('x', kind)));
+        _node.Run(5);
+        Assert.Equal((true, false, false), (around.CompletedAt < 0, before.CompletedAt < 0, behind.CompletedAt < 0));
+        Assert.Equal((ResultStatus.Conflict, ResultStatus.Ok), (Prepare(Put("b2")), Prepare(Put("c"))));
+        End(1);
+        Assert.Equal(1u, new CommandResult(around.Result.Span).Scan.Count);
+    }
+
+    [Fact]
+    public void A_scan_does_not_see_a_key_expire_that_a_vote_has_read()
+    {
+        _node.Answer(Put("b1", Expiry.After(200)));
+        Propose(Require("b", "c", "b1"), isApplied: true);
+        _node.Run(300);
+        var scan = _node.Query(Scan('b'));
+        _node.Run(5);
+        Assert.True(scan.CompletedAt < 0);
+        End(1);
+        Assert.True(scan.CompletedAt >= 0);
+    }
+
+    [Theory]
+    [InlineData(5, ResultStatus.Ok)]
+    [InlineData(750, ResultStatus.Conflict)]
+    public void The_commit_of_a_reservation_passes_a_waiting_scan_only_for_a_while(int waited, ResultStatus expected)
+    {
+        Propose(Put("b1"), isApplied: true);
+        _node.Query(Scan('b'));
+        _node.Run(waited);
+        _node.Query(into => new ReserveKeysCommand { Id = 7, Duration = 100, Reads = KeyCover.Of([]), Writes = KeyCover.Of([]) }.Encode(into));
+        _node.Run(5);
+        Assert.Equal(expected, Prepare(Put("b2"), into => EndReservationCommand.Encode(into, 7)));
+    }
+
+    private static Action<PooledBuffer> Scan(char first, string kind = "forward") => into =>
+    {
+        if (kind == "count")
+            CountRangeCommand.Encode(into, [(byte)first], false, [(byte)(first + 1)], valuesOnly: false);
+        else
+            ScanCommand.Encode(into, [], [(byte)first], false, [(byte)(first + 1)], 10, 1_000, reverse: kind == "reverse");
+    };
+
     private void Propose(Action<PooledBuffer> command, bool isApplied)
     {
         _node.DiskHangs = !isApplied;
@@ -98,11 +149,11 @@ public sealed class RangeGateTests : IDisposable
         _node.Run(20);
     }
 
-    private ResultStatus Prepare(Action<PooledBuffer> command) => new CommandResult(_node.Answer(NextVote(command))).Status;
+    private ResultStatus Prepare(params Action<PooledBuffer>[] commands) => new CommandResult(_node.Answer(NextVote(commands))).Status;
 
-    private Action<PooledBuffer> NextVote(Action<PooledBuffer> command) => into =>
+    private Action<PooledBuffer> NextVote(params Action<PooledBuffer>[] commands) => into =>
     {
-        Vote(command)(into);
+        Vote(commands)(into);
         CommandEnvelope.SetIdentity(into.WritableSpan, _session, ++_sequence, 0);
     };
 }

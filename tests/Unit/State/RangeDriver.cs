@@ -18,8 +18,8 @@ internal static class RangeDriver
     public static Action<PooledBuffer> Put(string key, Expiry expiry = default) =>
         into => PutCommand.Encode(into, Encoding.UTF8.GetBytes(key), "v"u8, expiry: expiry);
 
-    public static Action<PooledBuffer> Vote(Action<PooledBuffer> command) =>
-        into => PrepareTransactionCommand.Encode(into, new VoteId(2, 3, 4), [], mayWait: false, 1_000, Parts(command));
+    public static Action<PooledBuffer> Vote(params Action<PooledBuffer>[] commands) =>
+        into => PrepareTransactionCommand.Encode(into, new VoteId(2, 3, 4), [], mayWait: false, 1_000, Parts(commands));
 
     public static Action<PooledBuffer> Commit(VoteId vote) => into =>
     {
@@ -38,10 +38,10 @@ internal static class RangeDriver
         }
     };
 
-    public static (uint, ReadOnlyMemory<byte>)[] Parts(Action<PooledBuffer> command)
+    public static (uint, ReadOnlyMemory<byte>)[] Parts(params Action<PooledBuffer>[] commands)
     {
         using var batch = new PooledBuffer();
-        Batch(command)(batch);
+        Batch(commands)(batch);
         return [(0, batch.Span[CommandEnvelope.Size..].ToArray())];
     }
 

@@ -179,9 +179,8 @@ internal sealed class KeyReservations(uint group, StateMachine machine, RaftCore
 
     private void Inspect(ReservationQueue queue, CommandKind kind, ReadOnlySpan<byte> body)
     {
-        // A lock can lie in a reserved range, and must not expire because of it.
-        if (_comparedKeys > MaxComparedKeys || (kind.IsReadOnly() && !_isVote) || kind.IsUrgent()
-            || kind is CommandKind.RenewLock or CommandKind.RenewLocks)
+        // A lock can lie in a reserved range, but no delegate reads it.
+        if (_comparedKeys > MaxComparedKeys || (kind.IsReadOnly() && !_isVote) || kind.IsUrgent() || kind.PassesRanges())
             return;
         if (kind == CommandKind.RangeRequire && RangeRequireCommand.TryRead(body, out var range))
         {

@@ -6,6 +6,9 @@ namespace RaftKv.Consensus.Groups.Transactions;
 /// <summary>One attempt of a transaction in a <see cref="ReservationQueue"/>. Times are monotonic nanoseconds.</summary>
 internal sealed class Reservation
 {
+    /// <summary>Longest time from the grant to the end.</summary>
+    public const long MaxLifetime = MaxWait + (ReserveKeysCommand.MaxDuration * 1_000_000L);
+
     /// <summary>Longest time without an answer. A waiting caller then asks again, so a dead one leaves the queue.</summary>
     private const long MaxWait = 200_000_000;
 
@@ -45,6 +48,9 @@ internal sealed class Reservation
 
     /// <summary>Votes that hold the keys. The answer waits until their transactions have ended.</summary>
     public List<VoteId> AwaitedVotes { get; } = [];
+
+    /// <summary>Id of the reservation that this one was found to wait for; null if it must be compared again.</summary>
+    public ulong? AwaitedId { get; set; }
 
     public bool ConflictsWith(Reservation other) => Reads.Overlaps(other.Writes) || other.Reads.Overlaps(Writes) || Writes.Overlaps(other.Writes);
 

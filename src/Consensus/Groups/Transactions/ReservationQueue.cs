@@ -52,10 +52,16 @@ internal sealed class ReservationQueue
     /// <summary>Grants each reservation that conflicts with neither a granted nor an older one.</summary>
     public void GrantNext(long now, ulong lastIndex)
     {
-        for (var i = 0; _hasChanged && i < _waiting.Count && Granted.Count < MaxGranted; i++)
+        if (!_hasChanged)
+            return;
+        var ids = Granted.Select(static granted => granted.Id).ToHashSet();
+        for (var i = 0; i < _waiting.Count && Granted.Count < MaxGranted; i++)
         {
             var next = _waiting[i];
-            if (Granted.Exists(next.ConflictsWith) || _waiting.FindIndex(0, Math.Min(i, MaxCompared), next.ConflictsWith) >= 0)
+            // The latest grant is the likely successor of the reservation that has ended.
+            if (next.AwaitedId is not { } awaited || !ids.Contains(awaited))
+                next.AwaitedId = Granted.FindLast(next.ConflictsWith)?.Id;
+            if (next.AwaitedId is not null || _waiting.FindIndex(0, Math.Min(i, MaxCompared), next.ConflictsWith) >= 0)
                 continue;
             _waiting.RemoveAt(i--);
             next.Grant(now, lastIndex);

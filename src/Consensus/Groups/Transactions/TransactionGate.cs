@@ -7,6 +7,7 @@ using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
+using RaftKv.Engine.State.Sessions;
 using RaftKv.Engine.State.Transactions;
 
 namespace RaftKv.Consensus.Groups.Transactions;
@@ -38,7 +39,7 @@ internal enum GateDecision
 /// Invariant: when a request stops waiting, for instance at its deadline, the requests behind it are checked again
 /// (TransactionWaitTests).
 /// Invariant: writes that change the same key are proposed in the order in which they came, even if only one of them
-/// waits for a transaction, and for another key (TransactionGateTests).
+/// waits for a transaction, and for another key (TransactionGateTests). Only a .NET client's renewal of a lock passes (KeyReservationTests).
 /// Invariant: read-only transactions share the lock on a key, and pass no write that waits for it
 /// (TransactionWaitTests).
 /// Invariant: writes that only test the revision of a plain value without expiry do not wait for each other (SharedConditionTests).
@@ -120,7 +121,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
             return GateDecision.Wait;
         if (SettleTransactionCommand.TryReadCommand(command, group, out var vote) && WaitingVotes.ShouldKeep(vote))
             return GateDecision.Refuse;
-        ReadScope(command, machine);
+        ReadScope(command);
         var isTransaction = CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction;
         var isHeld = machine.ShouldDelayCommand(_scope, _endingKeys);
         // The transaction holds the keys itself: the first reply was lost, and the session knows the result.
@@ -129,18 +130,16 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         if (HasReservations)
         {
             isHeld |= Reservations.MustWait(command, since, out var isCommit);
-            if (isCommit && !isHeld && !IsPreparing())
+            // The commit passes only requests that may be waiting for its reservation. Overlapping commits would starve the older ones.
+            if (isCommit && !isHeld && !IsPreparing() && !(isTransaction && IsAwaited(since - Reservation.MaxLifetime)))
                 return GateDecision.Propose;
             isHeld |= IsReserved(_delayedPartitions, _scope.Partitions, since);
         }
 
         // Read-only transactions share the lock on a key. A waiting writer blocks new readers, so readers cannot starve it.
         var mustWait = isHeld || (isTransaction
-            && (IsKeyReserved(since)
+            && (IsAwaited(since)
                 || _scope.SharedKeys.Exists(_waitingWriteKeys.Contains)
-                || IsReserved(_reservedKeys, _scope.Completions, since)
-                || IsReserved(_reservedPartitions, _scope.BatchPartitions, since)
-                || _ranges.IsReserved(since)
                 || (_scope.IsReadOnly && _scope.Keys.Exists(_waitingWriteKeys.Contains))));
         if (isTransaction && !PrepareTransactionCommand.CanWait(command))
             return mustWait ? GateDecision.Refuse : GateDecision.Propose;
@@ -185,7 +184,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
             return;
         }
 
-        ReadScope(command, machine);
+        ReadScope(command);
         machine.WriteConflict(_scope, result);
     }
 
@@ -206,7 +205,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
             return true;
         if (machine.PreparedCount == 0)
             return false;
-        ReadScope(read.Command.Span);
+        ReadQueryScope(read.Command.Span);
         var isFirstCheck = read.WaitsSinceIndex == 0;
         // A transaction that completes a message does not hold its queue, but may have committed.
         var awaitsQueue = machine.IsQueueInTransaction(_scope, isFirstCheck ? ulong.MaxValue : read.WaitsSinceIndex);
@@ -231,7 +230,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     {
         if (machine.PreparedCount == 0)
             return _pause.MustReadWait(read);
-        ReadScope(read);
+        ReadQueryScope(read);
         return _pause.MustReadWait(read) || machine.ShouldDelayQuery(_scope) || machine.IsQueueInTransaction(_scope, ulong.MaxValue);
     }
 
@@ -372,11 +371,21 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         ShouldRetryWaiting = true;
     }
 
-    private void ReadScope(ReadOnlySpan<byte> command, StateMachine? sharing = null)
+    private void ReadScope(ReadOnlySpan<byte> command)
     {
-        _scope.Read(command, sharing);
+        _scope.Read(command, machine);
         _ranges.Read(command, _scope);
     }
+
+    private void ReadQueryScope(ReadOnlySpan<byte> query)
+    {
+        _scope.ReadQuery(query, machine);
+        _ranges.Read(query, _scope);
+    }
+
+    /// <summary>True if a request that is at least as old as <paramref name="since"/> waits for something that the vote would hold.</summary>
+    private bool IsAwaited(long since) => IsKeyReserved(since) || IsReserved(_reservedKeys, _scope.Completions, since)
+        || IsReserved(_reservedPartitions, _scope.BatchPartitions, since) || _ranges.IsReserved(since);
 
     /// <summary>True if a key of the command is noted for another one, unless both only test it.</summary>
     private bool HasConflict(Predicate<ulong> isNoted) =>
@@ -405,6 +414,9 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     private bool IsBehindAnother(ReadOnlySpan<byte> command)
     {
         if (_scope.Keys.Count + _scope.SharedKeys.Count == 0 || (_waitingWriteKeys.Count == 0 && _waitingWritePartitions.Count == 0))
+            return false;
+        // A write with a fencing token names its lock, whose holder needs the renewal in time. Only a pipeline relies on its order.
+        if (CommandEnvelope.Kind(command) == CommandKind.RenewLock && OwnedSession.IsOfClient(CommandEnvelope.Session(command)))
             return false;
         return _waitingWritePartitions.Contains(CommandEnvelope.Partition(command))
             || _scope.BatchPartitions.Exists(_waitingWritePartitions.Contains)

@@ -258,7 +258,14 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     public VoteId FindHolder(ulong key) =>
         _prepared.Values.Where(h => h.Transaction.Holds(key)).MinBy(h => h.Vote)!.Transaction.Transaction;
 
-    /// <summary>Returns the hash of one such key for each transaction that writes keys in the ranges.</summary>
+    /// <summary>
+    /// True if <see cref="FindWritesIn"/> finds all hidden keys of a partition. A vote also hides the expiring keys that it reads, but has only
+    /// their hashes.
+    /// </summary>
+    public bool AreHiddenKeysKnown(uint partition) => !context.Holds.IsAnyHeld(partition)
+        || _prepared.Values.All(held => held.HidesOnlyChanges || held.Transaction.Growth.All(growth => growth.Partition != partition));
+
+    /// <summary>Returns one held hash for each transaction that writes keys in the ranges.</summary>
     /// <param name="store">See <see cref="CostOf"/>.</param>
     public IEnumerable<ulong> FindWritesIn(RangeSet ranges, IGroupState store)
     {
@@ -553,7 +560,18 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
     /// <summary>A transaction and the index of its prepare entry.</summary>
     private sealed class StoredTransaction(PreparedTransaction transaction, ulong index)
     {
+        /// <summary>Limits the work for <see cref="HidesOnlyChanges"/>, which has no slices.</summary>
+        private const int MaxComparedBytes = 1 << 20;
+
+        private bool? _hidesOnlyChanges;
+
         public PreparedTransaction Transaction => transaction;
+
+        /// <summary>True if the transaction is known to hide exactly the keys of its changes, and its end writes no others.</summary>
+        public bool HidesOnlyChanges => _hidesOnlyChanges ??= Changes is { } changes && Bytes <= MaxComparedBytes
+            && transaction.Queues.Count + transaction.Locks.Count == 0
+            && changes.Where(static c => !c.IsElement).Select(static c => HeldKey.HashOf(c.Partition, c.Key)).ToHashSet()
+                .SetEquals(transaction.Keys.Where(static key => key.IsExclusive).Select(static key => key.Hash));
 
         public (ulong Session, ulong Sequence) Vote => (transaction.Vote.Session, transaction.Vote.Sequence);
 

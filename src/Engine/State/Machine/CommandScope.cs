@@ -87,6 +87,17 @@ public sealed class CommandScope
         }
     }
 
+    /// <summary>Like <see cref="Read"/>, but a scan or count uses only its range if that can be compared with all hidden keys.</summary>
+    public void ReadQuery(ReadOnlySpan<byte> query, StateMachine machine)
+    {
+        Read(query);
+        if (Partitions is not [var partition] || CommandEnvelope.Kind(query) is not (CommandKind.Scan or CommandKind.CountRange)
+            || !machine.AreHiddenKeysKnown(partition))
+            return;
+        Partitions.Clear();
+        HasRanges = true;
+    }
+
     private void Add(uint partition, ReadOnlySpan<byte> key, bool passesCompletions = false, bool isShared = false)
     {
         var hash = HeldKey.HashOf(partition, key);

@@ -225,6 +225,9 @@ public static class CommandTable
 
     public static bool IsUrgent(this CommandKind kind) => kind.Has(CommandTraits.Urgent);
 
+    /// <inheritdoc cref="CommandDefinition.PassesRanges"/>
+    public static bool PassesRanges(this CommandKind kind) => Find(kind) is { PassesRanges: true };
+
     /// <summary>True if clients send the command to work on their keys. False for moves, backups, expiry and other work of the nodes.</summary>
     public static bool IsClientWork(this CommandKind kind) =>
         !kind.Has(CommandTraits.IgnoresTransactions | CommandTraits.Internal | CommandTraits.Urgent);

@@ -1,12 +1,13 @@
 using RaftKv.Engine.State.Commands;
 using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Transactions;
 
 namespace RaftKv.Engine.State.Machine;
 
-/// <summary>The ranges that an encoded command requires, and the keys that it writes. Unlike hashes, the keys can be compared with ranges.</summary>
+/// <summary>The ranges that an encoded command reads, and the keys that it writes. Unlike hashes, the keys can be compared with ranges.</summary>
 public sealed class RangeScope
 {
     public RangeScope(ReadOnlySpan<byte> command)
@@ -41,7 +42,11 @@ public sealed class RangeScope
         RequiredCommand.Unwrap(ref kind, ref body);
         if (kind == CommandKind.RangeRequire && RangeRequireCommand.TryRead(body, out var range))
             (Required ??= new()).Add(partition, range.From, range.End);
-        if (kind.Has(CommandTraits.ReadOnly | CommandTraits.IgnoresTransactions) || CommandTable.Find(kind) is { PassesRanges: true })
+        else if (kind == CommandKind.Scan && ScanCommand.TryRead(body, out var scan))
+            (Required ??= new()).Add(partition, scan.From, scan.End);
+        else if (kind == CommandKind.CountRange && CountRangeCommand.TryRead(body, out var count))
+            (Required ??= new()).Add(partition, count.From, count.End);
+        if (kind.Has(CommandTraits.ReadOnly | CommandTraits.IgnoresTransactions) || kind.PassesRanges())
             return;
         foreach (var key in CommandTable.ReadKeys(kind, body))
             (Written ??= new()).Add(partition, key);

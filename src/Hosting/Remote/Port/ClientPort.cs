@@ -144,8 +144,7 @@ internal sealed class ClientPort : IDisposable
     {
         var own = Identity().Number;
         List<GroupReport> groups = [.. Runtime.Views.Select(view => new GroupReport(view.Group, ReachOf(view), view.Term, default))];
-        // Version 0.4 would take the mark for the first data group if there were no other.
-        if (QueryLevel > OwnedSession.Level && groups.Count > 1)
+        if (QueryLevel > OwnedSession.Level)
             groups.Add(new GroupReport(GroupReport.LevelMark, GroupReach.NoLeader, (ulong)QueryLevel, default));
         return groups;
 

@@ -22,9 +22,9 @@ public readonly ref struct CountRangeCommand : ICommand<CountRangeCommand>
 
     private byte Flags { get; init; }
 
-    private ReadOnlySpan<byte> From { get; init; }
+    internal ReadOnlySpan<byte> From { get; private init; }
 
-    private ReadOnlySpan<byte> End { get; init; }
+    internal ReadOnlySpan<byte> End { get; private init; }
 
     public static void Encode(PooledBuffer into, ReadOnlySpan<byte> from, bool exclusive, ReadOnlySpan<byte> end, bool valuesOnly)
     {

@@ -30,7 +30,7 @@ public readonly record struct MemberPageUse(uint Members, bool HasEnd, bool HasP
 /// <summary>
 /// Checks that a range of a sorted set still begins with the members that a transaction has read. In the commit, it stands behind the writes
 /// that the read has seen.
-/// Result: Ok or ConditionFailed. A key of another kind fails the condition.
+/// Result: Ok and the present <see cref="MemberPage"/> without its members, or ConditionFailed. A key of another kind fails the condition.
 /// Body: flags (1; bit 0: end, bit 1: places), number of members (4), <see cref="MemberPageUse.DigestOf"/> (32), the body of a
 /// <see cref="SortedSetRangeCommand"/>.
 /// </summary>
@@ -83,16 +83,25 @@ public readonly ref struct SortedSetRequireCommand : IRecordCommand<SortedSetReq
         var (buffer, start) = (context.Reply.Buffer, context.Reply.Buffer.Length);
         if (context.Reply.RefusesSize(Key.Length, 0))
             return;
+        var (matches, index, rank) = (0L, 0L, 0L);
         var isMet = !context.Keys.TryGetHeader(Key, out var header) || header.Kind == ValueKind.SortedSet;
         if (isMet)
         {
             Query.Apply(context);
             if (context.Reply.IsRefused || context.Meter.IsExceeded || buffer.Span[start..] is not [(byte)ResultStatus.Ok, ..])
                 return;
-            isMet = Digest.SequenceEqual(Use.DigestOf(new CollectionResult(new CommandResult(buffer.Span[start..])).Items));
+            var items = new CollectionResult(new CommandResult(buffer.Span[start..])).Items;
+            var page = new MemberPage(items);
+            (matches, index, rank) = (page.Matches, page.FirstIndex, page.FirstRank);
+            isMet = Digest.SequenceEqual(Use.DigestOf(items));
             buffer.SetLength(start);
         }
 
         context.Reply.Write(isMet ? ResultStatus.Ok : ResultStatus.ConditionFailed);
+        if (!isMet)
+            return;
+        buffer.WriteInt64(matches);
+        buffer.WriteInt64(index);
+        buffer.WriteInt64(rank);
     }
 }
