@@ -57,7 +57,8 @@ internal sealed class SqliteTwin : IDisposable
     /// <summary>Follows the continuations of a range. Each page must have the next rows, and only the last one no continuation.</summary>
     /// <remarks>With <paramref name="mayEndEmpty"/>, a full page can be followed by an empty one.</remarks>
     public static async Task ComparePagesAsync<T>(
-        List<string> expected, ScanOptions options, Func<ScanOptions, ValueTask<RangePage<T>>> getPage, Func<T, string> show, bool mayEndEmpty = false)
+        List<string> expected, ScanOptions options, Func<ScanOptions, ValueTask<RangePage<T>>> getPage, Func<T, string> show,
+        bool mayEndEmpty = false)
     {
         var (limit, read) = (options.Limit == 0 ? 100 : options.Limit, 0);
         do
