@@ -21,6 +21,7 @@ part_engines() {
 }
 
 part_records() { bench records "$out/engine/engine"; }
+part_busy() { bench busy-key; }
 part_peers() { bench peers --server "$server" --rounds 3 --seconds 1.5; }
 part_collections() { bench peers --server "$server" --collections --only raftkv,redis; }
 part_delay() { bench delay --server "$server" --delays 2/5,2/20,30/5,30/20,150/20; }
@@ -60,7 +61,7 @@ part_curves() {
         "${curve[@]}" size --values 4096 65536
 }
 
-[ $# -gt 0 ] || set -- build engines records peers collections queue shards failover elements memory restart neighbour client customers pipeline \
+[ $# -gt 0 ] || set -- build engines records busy peers collections queue shards failover elements memory restart neighbour client customers pipeline \
     transactions watch start backup protection curves delay
 for part; do declare -F "part_$part" >/dev/null || { echo "there is no part $part" >&2; exit 2; }; done
 mkdir -p "$out"
