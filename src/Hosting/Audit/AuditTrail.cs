@@ -16,7 +16,7 @@ namespace RaftKv.Hosting.Audit;
 /// <para>So an action is missing only if its node stopped between two submissions, or while the meta group had no leader. If the node stops
 /// after the action, the record has no outcome.</para>
 /// <para>Keys begin with <c>audit/</c> and the time, so they are in the order of time. Refused attempts have another prefix and a limit of
-/// their own. So have actions on dead letters, which any tenant can repeat.</para>
+/// their own. So have actions on queues and ranges, which any tenant can repeat.</para>
 /// <para>Invariant: refused attempts never remove records of actions (AuditTrailTests).</para>
 /// </remarks>
 /// <param name="catalogue">The cluster's catalogue.</param>
@@ -30,11 +30,14 @@ internal sealed class AuditTrail(Catalogue catalogue, string node, CancellationT
     /// <summary>Maximum number of refused attempts, like <see cref="MaxActions"/>.</summary>
     public const int MaxRefusals = 500;
 
-    /// <summary>Maximum number of actions on dead letters, like <see cref="MaxActions"/>.</summary>
+    /// <summary>Maximum number of actions on queues and ranges, like <see cref="MaxActions"/>.</summary>
     public const int MaxQueueActions = 1_000;
 
     /// <summary>The actions on dead letters.</summary>
     public const string RetryDeadLetters = "retryDeadLetters", DiscardDeadLetter = "discardDeadLetter";
+
+    /// <summary>The actions that only HTTP records. In .NET they are an application's ordinary writes.</summary>
+    public const string CancelMessage = "cancelMessage", DeleteRange = "deleteRange";
 
     /// <summary>Number of records that a node writes between two removals of old ones.</summary>
     public const int TrimInterval = 100;
@@ -68,9 +71,9 @@ internal sealed class AuditTrail(Catalogue catalogue, string node, CancellationT
     /// <param name="action">Kind of the action.</param>
     /// <param name="detail">The request, without secrets.</param>
     public AuditAction Begin(string who, string address, string action, string detail) =>
-        Begin(IsQueueAction(action) ? QueueActions : Actions, who, address, action, detail, null);
+        Begin(IsTenantAction(action) ? QueueActions : Actions, who, address, action, detail, null);
 
-    public static bool IsQueueAction(string action) => action is RetryDeadLetters or DiscardDeadLetter;
+    public static bool IsTenantAction(string action) => action is RetryDeadLetters or DiscardDeadLetter or CancelMessage or DeleteRange;
 
     /// <summary>Tells the methods that the caller's method awaits from here on that their action is recorded already.</summary>
     public static void SetRecorded() => IsRecorded.Value = true;

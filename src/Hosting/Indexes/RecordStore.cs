@@ -16,13 +16,14 @@ internal sealed record KnownIndexes(Entry? Entry, StoredIndexes Stored)
 
 /// <summary>A record set without its type: the tenant, the keys, and the cached definitions. Thread-safe.</summary>
 /// <remarks>Invariant: each read and write checks the cached definitions against the stored ones (<c>IndexBuildTests</c>).</remarks>
-internal sealed class RecordStore(TenantClient client, string prefix)
+internal sealed class RecordStore(TenantClient client, string prefix, bool sharesCache = true)
 {
     private const int MaxCachedSets = 256;
 
     private static readonly ConditionalWeakTable<IKeyRouter, ConcurrentDictionary<string, KnownIndexes>> ByTenant = [];
 
-    private readonly ConcurrentDictionary<string, KnownIndexes> _cache = ByTenant.GetOrAdd(client.Keys.ByName, static _ => new(1, 1));
+    private readonly ConcurrentDictionary<string, KnownIndexes> _cache =
+        sharesCache ? ByTenant.GetOrAdd(client.Keys.ByName, static _ => new(1, 1)) : new(1, 1);
 
     public TenantClient Client => client;
 
@@ -31,7 +32,7 @@ internal sealed class RecordStore(TenantClient client, string prefix)
     public KnownIndexes? Cached => _cache.TryGetValue(Keys.Prefix, out var known) ? known : null;
 
     /// <summary>Returns a store that stays with the tenant which answers first.</summary>
-    public RecordStore Pin() => new(client.Pin(), Keys.Prefix);
+    public RecordStore Pin() => new(client.Pin(), Keys.Prefix, sharesCache);
 
     public async ValueTask<KnownIndexes> ReadIndexesAsync(ReadOptions options, CancellationToken cancellationToken) =>
         Remember(await client.GetAsync(Keys.Definitions, options, cancellationToken).ConfigureAwait(false));

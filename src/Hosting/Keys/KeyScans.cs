@@ -43,8 +43,9 @@ internal static class KeyScans
         this TenantClient client, KeyRange range, ScanOptions options, CancellationToken cancellationToken) =>
         ReadPageAsync(client.Scan(range, options with { Limit = options.PageLimit + 1 }, cancellationToken), options.PageLimit);
 
-    /// <summary>Returns the first entries of a scan, with a continuation if it has another one.</summary>
-    public static async ValueTask<RangePage<KeyEntry>> ReadPageAsync(IAsyncEnumerable<KeyEntry> entries, int limit, long maxBytes = long.MaxValue)
+    /// <summary>Returns the first entries of a scan, with a continuation if it has another one or <paramref name="endsEarly"/> holds.</summary>
+    public static async ValueTask<RangePage<KeyEntry>> ReadPageAsync(
+        IAsyncEnumerable<KeyEntry> entries, int limit, long maxBytes = long.MaxValue, Func<bool>? endsEarly = null)
     {
         var items = new List<KeyEntry>(Math.Min(limit, ScanOptions.DefaultPageSize));
         await foreach (var entry in entries.ConfigureAwait(false))
@@ -53,6 +54,8 @@ internal static class KeyScans
                 return new() { Items = items, Continuation = Continuations.Encode(items[^1].Key.Span) };
             items.Add(entry);
             maxBytes -= entry.Key.Length + entry.Entry.Value.Length;
+            if (endsEarly?.Invoke() is true)
+                return new() { Items = items, Continuation = Continuations.Encode(entry.Key.Span) };
         }
 
         return new() { Items = items };

@@ -27,7 +27,8 @@ internal static class ManyReads
         if (all.Count == 0)
             return ValueTask.FromResult<IReadOnlyList<Entry?>>([]);
         var operation = client.RentBatch<IReadOnlyList<Entry?>>(TenantChecks.Kind(options.Consistency), options.Timeout, all.Count);
-        if (operation.QuotaRefusal is null && all.Count <= MaxLocalKeys && TryReadLocal(operation, all) is { } entries)
+        if (operation.QuotaRefusal is null && client.ReserveResult is null && all.Count <= MaxLocalKeys
+            && TryReadLocal(operation, all) is { } entries)
         {
             operation.ReportLocalRead();
             operation.Return();

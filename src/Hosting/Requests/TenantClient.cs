@@ -46,6 +46,9 @@ internal sealed class TenantClient(
     /// <summary>Set if this client was opened to create its tenant. The task returns null, or the reason for a failure.</summary>
     public Task<string?>? Creation { get; init; }
 
+    /// <summary>Returns the <see cref="PendingOperation{T}.HasRoomFor"/> of each operation; null if the results are the application's.</summary>
+    public Func<Func<int, bool>>? ReserveResult { get; private init; }
+
     /// <summary>Name of the tenant whose quota applies; null for the library's own requests.</summary>
     public string? Name => limiter?.Name;
 
@@ -101,6 +104,10 @@ internal sealed class TenantClient(
             Creation = Creation,
             _parent = this,
         };
+
+    /// <summary>Returns a pinned client for reads whose results need memory. Without room, a read is unavailable.</summary>
+    public TenantClient WithReservations(Func<Func<int, bool>> reserve) =>
+        new(_executor, Pin().Keys, limits, timeout, limiter, Context) { LimiterUser = LimiterUser, Creation = Creation, ReserveResult = reserve };
 
     /// <summary>True if the other client was opened with the same name.</summary>
     public bool IsSameTenant(TenantClient other) => keys.IsSameTenant(other.Keys);
@@ -169,8 +176,12 @@ internal sealed class TenantClient(
     }
 
     /// <summary>Submits an operation: see <see cref="PendingOperation{T}.RunAsync"/>.</summary>
-    public ValueTask<T> RunAsync<T>(PendingOperation<T> operation, Func<PendingOperation<T>, T> read, CancellationToken cancellationToken) =>
-        operation.RunAsync(_executor, read, cancellationToken);
+    public ValueTask<T> RunAsync<T>(PendingOperation<T> operation, Func<PendingOperation<T>, T> read, CancellationToken cancellationToken)
+    {
+        if (ReserveResult is { } reserve)
+            operation.HasRoomFor = reserve();
+        return operation.RunAsync(_executor, read, cancellationToken);
+    }
 
     /// <summary>Runs an operation when the cluster has the feature level of its command. Waits only if the level can come by itself.</summary>
     public ValueTask<T> RunAtLevelAsync<T>(PendingOperation<T> operation, Func<PendingOperation<T>, T> read, CancellationToken cancellationToken)

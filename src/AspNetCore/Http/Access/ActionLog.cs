@@ -5,7 +5,7 @@ using RaftKv.Redis.Audit;
 namespace RaftKv.AspNetCore.Http;
 
 /// <summary>
-/// Logs each request that changes the cluster, its members, its tenants or their dead letters. Requests for keys of a tenant
+/// Logs each request that changes the cluster, its members, its tenants or their queues, or deletes a range. Other requests for keys
 /// are not logged.
 /// </summary>
 internal sealed class ActionLog(AdministrationLog log)
@@ -16,14 +16,14 @@ internal sealed class ActionLog(AdministrationLog log)
     {
         var request = context.Request;
         if (HttpMethods.IsGet(request.Method) || HttpMethods.IsHead(request.Method) || context.GetEndpoint() is not RouteEndpoint endpoint
-            || (RouteRights.Of(endpoint, request.Method) != RouteAccess.Administrator && !AuditTrail.IsQueueAction(NameOf(endpoint))))
+            || (RouteRights.Of(endpoint, request.Method) != RouteAccess.Administrator && !AuditTrail.IsTenantAction(NameOf(endpoint))))
         {
             await next(context);
             return;
         }
 
         // Any tenant can send these. They are recorded at their end and only if they may have had an effect, so its quota limits the records.
-        var isOfTenant = AuditTrail.IsQueueAction(NameOf(endpoint));
+        var isOfTenant = AuditTrail.IsTenantAction(NameOf(endpoint));
         var (who, role) = AccessGuard.GrantOf(context) is not { } grant ? ("client", "client")
             : (grant.Name, isOfTenant ? $"client '{grant.Name}'" : grant.Hash is not null ? "administrator" : $"administrator '{grant.Name}'");
         var began = isOfTenant ? null : Begin();
@@ -38,7 +38,8 @@ internal sealed class ActionLog(AdministrationLog log)
             throw;
         }
 
-        if (isOfTenant && context.Response.StatusCode is >= StatusCodes.Status400BadRequest and < StatusCodes.Status499ClientClosedRequest)
+        if (isOfTenant && !RequestNotes.IsPartlyDone(context)
+            && context.Response.StatusCode is >= StatusCodes.Status400BadRequest and < StatusCodes.Status499ClientClosedRequest)
             return;
         var body = RequestNotes.FindBody(context) is { } kept ? $" {Encoding.UTF8.GetString(kept)}" : "";
         var problem = RequestNotes.FindProblem(context) is { } reason ? $" {reason}" : "";

@@ -15,9 +15,6 @@ namespace RaftKv.AspNetCore.Http;
 /// </summary>
 internal static class IndexApi
 {
-    /// <summary>Maximum number of records in one read.</summary>
-    private const int MaxPart = 16;
-
     public static void Map(IEndpointRouteBuilder routes, TenantDirectory tenants)
     {
         routes.MapGet("/v1/tenants/{name}/indexes", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
@@ -46,36 +43,17 @@ internal static class IndexApi
         });
     }
 
-    /// <summary>Reads a page in parts, because the length of the records is not known before. Long records make short parts.</summary>
-    private static async Task<RangePage<KeyEntry>> LookUpAsync(
+    private static Task<RangePage<KeyEntry>> LookUpAsync(
         TenantClient client, ByteQuery query, MemoryLane.Reservation memory, CancellationToken cancellation)
     {
         var (prefix, index, values) = (RequireText(query, "prefix"), RequireText(query, "index"), ParseValues(query.BytesOf("equal")));
-        var limit = (int)(query.NumberOf("limit", KeyApi.MaxLimit) ?? KeyApi.DefaultLimit);
         var options = new ScanOptions
         {
             Reverse = query.IsTrue("reverse"),
-            Limit = 1,
+            Limit = (int)(query.NumberOf("limit", KeyApi.MaxLimit) ?? KeyApi.DefaultLimit),
             Continuation = Encoding.UTF8.GetString(query.BytesOf("continuation") ?? []),
         };
-        var (records, bytes) = (new List<KeyEntry>(), 0L);
-        await KeyApi.HoldAsync(memory, RequestMemory.ReplyCopies * RangeApi.MaxListBytes, cancellation);
-        while (true)
-        {
-            var part = await client.SendPageAsync(isLater: options.Continuation is not "",
-                () => client.LookUpAsync(prefix, index, values, options, cancellation), client.Timeout, cancellation);
-            records.AddRange(part.Items);
-            bytes += part.Items.Sum(record => (long)record.Key.Length + record.Entry.Value.Length);
-            if (part.Continuation is null || records.Count == limit || bytes >= RangeApi.MaxListBytes)
-            {
-                memory.Shrink(RequestMemory.ReplyCopies * bytes);
-                await KeyApi.HoldAsync(memory, RequestMemory.ReplyCopies * bytes, cancellation);
-                return new RangePage<KeyEntry> { Items = records, Continuation = part.Continuation };
-            }
-
-            var fitting = (int)Math.Clamp((RangeApi.MaxListBytes - bytes) * records.Count / (bytes + 1), 1, MaxPart);
-            options = options with { Limit = Math.Min(fitting, limit - records.Count), Continuation = part.Continuation };
-        }
+        return new IndexLookup(client, prefix, index, values, memory).ReadAsync(options, cancellation);
     }
 
     private static string RequireText(ByteQuery query, string name) => query.BytesOf(name) is { Length: > 0 } text && Utf8.IsValid(text)

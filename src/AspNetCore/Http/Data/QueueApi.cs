@@ -85,7 +85,7 @@ internal static class QueueApi
             RequestNotes.SetWriteRole(context, WriteRole.Attempt);
             return await Open(context, tenants.Open(context, name), query).CancelAsync(IdOf(query), context.RequestAborted) ? ApiResponse.NoContent
                 : throw new ProblemException(ProblemCode.UnknownMessage, "No message with this enqueueId waits for its first attempt.");
-        })).WithMetadata(new RouteDescription("cancelMessage", "Deletes a message that waits for its first attempt.")
+        })).WithMetadata(new RouteDescription(AuditTrail.CancelMessage, "Deletes a message that waits for its first attempt.")
         {
             Parameters = [new(Id.Name, typeof(string), "The 'enqueueId' of the message, which the application has chosen.") { IsRequired = true }],
         });

@@ -1,7 +1,9 @@
 using System.Text;
 using RaftKv.Engine.Budgets;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.AspNetCore.Http;
@@ -43,7 +45,7 @@ internal static class RangeApi
         })).WithMetadata(new RouteDescription("countKeys", "Counts the keys of a range.", typeof(KeyCount)) { Parameters = Bounds });
         routes.MapDelete("/v1/tenants/{name}/range", (HttpContext context, string name) =>
             ApiResponse.WriteAsync(context, () => DeleteAsync(context, tenants.Open(context, name))))
-            .WithMetadata(new RouteDescription("deleteRange", "Deletes the keys of a range, in atomic steps. Locks stay.", typeof(KeyCount))
+            .WithMetadata(new RouteDescription(AuditTrail.DeleteRange, "Deletes the keys of a range, in atomic steps. Locks stay.", typeof(KeyCount))
             {
                 Parameters = [.. Bounds, new("all", typeof(bool), "True to allow a range without bounds.")],
             });
@@ -62,31 +64,24 @@ internal static class RangeApi
     {
         while (true)
         {
-            var (total, hasRoom) = (0L, true);
+            var room = new ResultRoom(memory);
             try
             {
                 // One key more shows whether there are more.
                 var scan = options with { Limit = 0, PageSize = options.Limit + 1 };
-                var entries = tenant.Client.Scan(range, scan, options.KeysOnly ? null : ReservePage, cancellationToken);
-                return await KeyScans.ReadPageAsync(entries, options.Limit, MaxListBytes);
+                var entries = tenant.Client.Scan(range, scan, options.KeysOnly ? null : room.Reserve, cancellationToken);
+                // Other tenants may need the exemption, so its holder does not wait for the quota.
+                return await KeyScans.ReadPageAsync(entries, options.Limit, MaxListBytes, () => memory.IsExempt && IsPaced(tenant.Client));
             }
-            catch (UnavailableException) when (!hasRoom)
+            catch (UnavailableException) when (room.HasRefused)
             {
-                memory.Shrink(0);
-                await KeyApi.HoldAsync(memory, RequestMemory.ReplyCopies * total, cancellationToken);
-            }
-
-            Func<int, bool> ReservePage()
-            {
-                var earlier = total;
-                return bytes =>
-                {
-                    total = Math.Max(total, earlier + bytes);
-                    return hasRoom = total <= ApiResponse.MaxBody || memory.TryGrow(RequestMemory.ReplyCopies * total);
-                };
+                await room.WaitAsync(cancellationToken);
             }
         }
     }
+
+    /// <summary>True if a further read of a listing would wait for the tenant's quota.</summary>
+    internal static bool IsPaced(TenantClient client) => client.Limiter?.TimeUntilHalfFull > TimeSpan.Zero;
 
     private static KeyRange RangeOf(ByteQuery query) =>
         KeyRange.Prefix(query.BytesOf("prefix")).Intersect(KeyRange.Between(query.BytesOf("from"), query.BytesOf("end")));

@@ -5,7 +5,7 @@ namespace RaftKv.AspNetCore.Http;
 /// <summary>Keeps facts about a request for its middleware, such as <see cref="ActionLog"/>.</summary>
 internal static class RequestNotes
 {
-    private static readonly object BodyKey = new(), ProblemKey = new(), UnknownWriteKey = new(), WriteRoleKey = new();
+    private static readonly object BodyKey = new(), ProblemKey = new(), UnknownWriteKey = new(), WriteRoleKey = new(), PartlyDoneKey = new();
 
     /// <summary>Stores the body of a request for the log. Requests of administrators contain no tokens.</summary>
     public static void SetBody(HttpContext context, byte[] body) => context.Items[BodyKey] = body;
@@ -27,6 +27,11 @@ internal static class RequestNotes
     public static void SetWriteRole(HttpContext context, WriteRole role) => context.Items[WriteRoleKey] = role;
 
     public static WriteRole? FindWriteRole(HttpContext context) => context.Items.TryGetValue(WriteRoleKey, out var role) ? (WriteRole?)role : null;
+
+    /// <summary>Tells the log that a failed request may have had an effect, whatever its status.</summary>
+    public static void SetPartlyDone(HttpContext context) => context.Items[PartlyDoneKey] = null;
+
+    public static bool IsPartlyDone(HttpContext context) => context.Items.ContainsKey(PartlyDoneKey);
 
     public static byte[]? FindBody(HttpContext context) => context.Items.TryGetValue(BodyKey, out var body) ? (byte[]?)body : null;
 

@@ -128,6 +128,30 @@ public sealed class AuditTrailTests
     }
 
     [Fact]
+    public async Task Cancellations_and_deletions_of_ranges_are_recorded_unless_they_have_changed_nothing()
+    {
+        using var executor = new MemoryExecutor();
+        var trail = new AuditTrail(new(executor, TimeSpan.FromSeconds(5)), "n1");
+        using var log = new AdministrationLog(new LineLogger(), TimeProvider.System) { Trail = trail };
+        await using var node = await HttpNode.StartAsync(administration: log);
+        node.Executor.FeatureLevel = Engine.State.FeatureLevel.Current;
+        var tenant = node.Tenants.Open("orders");
+        await tenant.Queue("q").EnqueueAsync("a", new() { Id = "m", Delay = TimeSpan.FromHours(1) });
+        foreach (var key in Enumerable.Range(0, 250).Select(i => $"k{i}").Append("k{g}").Append("a"))
+            await tenant.PutAsync(key, "v");
+        await tenant.GuardAsync("k{g}", "lock{g}");
+        foreach (var id in "mm")
+            await node.StatusAsync("POST", $"/v1/tenants/orders/queues/q/cancel?id={id}");
+        // The guard stops the second step of one deletion, and the first step of the next.
+        foreach (var prefix in "akk")
+            await node.StatusAsync("DELETE", $"/v1/tenants/orders/range?prefix={prefix}");
+        await node.StopAsync();
+        Assert.Equal(
+            ["cancelMessage 204", "deleteRange 200", "deleteRange 409"],
+            (await trail.ListAsync(null, null, 10, default)).Entries.Select(e => $"{e.Action} {e.Outcome?[..3]}").Order(StringComparer.Ordinal));
+    }
+
+    [Fact]
     public async Task Redis_commands_of_administrators_are_recorded()
     {
         using var executor = new MemoryExecutor();

@@ -1,6 +1,10 @@
 using System.Net;
+using System.Text;
 using RaftKv.AspNetCore.Http;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Budgets;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Indexes;
 using RaftKv.Tests.Harness;
 using Xunit;
 
@@ -51,6 +55,45 @@ public sealed class IndexApiTests
             await members.PutAsync($"long{i}", new($"{i}{new string('x', 600_000)}", null, 0));
         var page = await ReadAsync<KeyList>(node, $"{Lookup}index=email");
         Assert.Equal((2, true), (page.Keys.Count, page.HasMore));
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(3)]
+    public async Task Long_records_behind_short_ones_are_read_only_with_their_memory(int partitions)
+    {
+        await using var node = await HttpNode.StartAsync(partitions: partitions);
+        var members = await node.AddMembersAsync();
+        for (var i = 0; i < 8; i++)
+            await members.PutAsync($"long{i}", new($"z{i}{new string('x', 600_000)}", null, 0));
+        var lane = new MemoryLane(() => 100_000) { WaitTimeout = TimeSpan.FromMilliseconds(1) };
+        using var other = lane.Begin("other");
+        Assert.True(other.TryGrow(1 << 20));
+        using var memory = lane.Begin("orders");
+        var first = await LookUpAsync(null);
+        Assert.Equal(3, first.Items.Count);
+        await Assert.ThrowsAsync<UnavailableException>(() => LookUpAsync(first.Continuation));
+        other.Shrink(0);
+        Assert.Equal(["member/long0", "member/long1"], (await LookUpAsync(first.Continuation)).Items.Select(record => record.Name));
+        Assert.InRange(memory.Bytes, 2_400_000, 2_500_000);
+
+        Task<RangePage<KeyEntry>> LookUpAsync(string? continuation) =>
+            new IndexLookup(node.Tenants.Open("orders").Client, "member/", "email", [], memory)
+                .ReadAsync(new() { Limit = 100, Continuation = continuation }, default);
+    }
+
+    [Fact]
+    public async Task Long_definitions_neither_fill_the_list_nor_stay_in_the_node()
+    {
+        await using var node = await HttpNode.StartAsync();
+        await node.AddMembersAsync();
+        var tenant = node.Tenants.Open("orders");
+        var stored = Encoding.UTF8.GetString((await tenant.GetAsync("~indexes/member/"))!.Value.Value.Span);
+        foreach (var prefix in "abc")
+            await tenant.PutAsync($"~indexes/{prefix}", stored.Replace("Card", new string('x', 600_000), StringComparison.Ordinal));
+        Assert.Equal(["a", "member/"], (await ReadAsync<List<IndexSummary>>(node, Indexes)).Select(index => index.Prefix).Distinct());
+        Assert.Empty((await ReadAsync<KeyList>(node, "/v1/tenants/orders/lookup?prefix=a&index=email")).Keys);
+        Assert.Null(new RecordStore(tenant.Client, "a").Cached);
     }
 
     [Fact]

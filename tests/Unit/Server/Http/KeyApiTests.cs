@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Json;
 using RaftKv.AspNetCore.Http;
 using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 using RaftKv.Hosting;
@@ -346,6 +347,21 @@ public sealed class KeyApiTests : IAsyncLifetime
         var page = await RangeApi.ReadAsync(tenant, KeyRange.All, new() { Limit = 9 }, memory, default);
         Assert.Equal((2, true), (page.Items.Count, page.Continuation is not null));
         Assert.InRange(memory.Bytes, 1_800_000, long.MaxValue);
+    }
+
+    [Fact]
+    public async Task A_page_that_is_exempt_from_the_memory_limit_does_not_wait_for_the_quota()
+    {
+        var limiters = new TenantLimiters(new StandingClock());
+        await using var node = await HttpNode.StartAsync(limiters: limiters);
+        var tenant = node.Tenants.Open("orders");
+        foreach (var key in "abcd")
+            await tenant.PutAsync($"{key}", new string('v', 600_000));
+        limiters.Acquire("orders").ApplyLimits(new TenantRecord { Id = 1, InitialPartitionCount = 1, Partitions = [], MaxOperationsPerSecond = 1 });
+        using var memory = new MemoryLane(() => 100_000).Begin("orders");
+        using var late = new CancellationTokenSource(TimeSpan.FromMinutes(1));
+        var page = await RangeApi.ReadAsync(tenant, KeyRange.All, new() { Limit = 9 }, memory, late.Token);
+        Assert.Equal((1, true), (page.Items.Count, page.Continuation is not null));
     }
 
     [Theory]
