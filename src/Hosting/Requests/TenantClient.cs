@@ -40,6 +40,9 @@ internal sealed class TenantClient(
     /// <summary>The tenant's quota of operations; null for the library's own requests.</summary>
     public TenantLimiter? Limiter => limiter;
 
+    /// <summary>True if a later page of a listing would wait for the quota now.</summary>
+    public bool IsPaced => limiter?.TimeUntilHalfFull > TimeSpan.Zero;
+
     /// <summary>Keeps the tenant's limits up to date while this object is in use.</summary>
     public object? LimiterUser { get; init; }
 

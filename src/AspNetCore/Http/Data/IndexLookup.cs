@@ -26,7 +26,7 @@ internal sealed class IndexLookup(TenantClient client, string prefix, string ind
             _records.AddRange(part.Items);
             _bytes += part.Items.Sum(record => (long)record.Key.Length + record.Entry.Value.Length);
             options = options with { Continuation = part.Continuation };
-            if (part.Continuation is null || _records.Count == options.Limit || _bytes >= RangeApi.MaxListBytes || RangeApi.IsPaced(client))
+            if (part.Continuation is null || _records.Count == options.Limit || _bytes >= RangeApi.MaxListBytes || client.IsPaced)
                 break;
         }
 

@@ -3,7 +3,6 @@ using RaftKv.Engine.Budgets;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Keys;
-using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.AspNetCore.Http;
@@ -71,7 +70,7 @@ internal static class RangeApi
                 var scan = options with { Limit = 0, PageSize = options.Limit + 1 };
                 var entries = tenant.Client.Scan(range, scan, options.KeysOnly ? null : room.Reserve, cancellationToken);
                 // Other tenants may need the exemption, so its holder does not wait for the quota.
-                return await KeyScans.ReadPageAsync(entries, options.Limit, MaxListBytes, () => memory.IsExempt && IsPaced(tenant.Client));
+                return await KeyScans.ReadPageAsync(entries, options.Limit, MaxListBytes, () => memory.IsExempt && tenant.Client.IsPaced);
             }
             catch (UnavailableException) when (room.HasRefused)
             {
@@ -79,9 +78,6 @@ internal static class RangeApi
             }
         }
     }
-
-    /// <summary>True if a further read of a listing would wait for the tenant's quota.</summary>
-    internal static bool IsPaced(TenantClient client) => client.Limiter?.TimeUntilHalfFull > TimeSpan.Zero;
 
     private static KeyRange RangeOf(ByteQuery query) =>
         KeyRange.Prefix(query.BytesOf("prefix")).Intersect(KeyRange.Between(query.BytesOf("from"), query.BytesOf("end")));
