@@ -71,7 +71,7 @@ internal sealed class DirectIndexReader(RecordStore store, IndexQuery query) : I
         return true;
     }
 
-    /// <summary>Uses two plain reads. Returns null if the cached definitions do not serve, or the entries lie in several partitions.</summary>
+    /// <summary>Uses two plain reads. Returns null if the cached definitions do not serve, or the entries need several requests.</summary>
     private async ValueTask<IndexPart?> TryReadApartAsync(ScanOptions options, bool isStale, CancellationToken cancellationToken)
     {
         if (Store.Cached is not { } known || TryResolve(known, options) is not { } range || !CanReadApart())
@@ -79,12 +79,22 @@ internal sealed class DirectIndexReader(RecordStore store, IndexQuery query) : I
         var read = new ReadOptions { Timeout = options.Timeout };
         var entries = range.IsSingle
             ? PageOf(range, await _client.GetAsync(range.Range.From, read, cancellationToken).ConfigureAwait(false))
-            : await _client.GetPageAsync(range.Range, options with { Continuation = null }, cancellationToken).ConfigureAwait(false);
+            : await TryScanAsync(range.Range, options, isStale, cancellationToken).ConfigureAwait(false);
+        if (entries is null)
+            return null;
         var owners = OwnersOf(entries);
         var records = await ReadRecordsAsync([.. owners, Store.Keys.Definitions], read, cancellationToken).ConfigureAwait(false);
         return known.IsSame(records[^1]) && CanReadApart() ? new IndexPart(range.Index, entries, owners, records) : null;
 
         bool CanReadApart() => range.IsSingle || isStale || _client.Keys.Partitions == 1 || Store.Keys.HasTag;
+    }
+
+    /// <summary>Returns null if a partition has answered in pieces, as it does for long entries or from a slow disk.</summary>
+    private async ValueTask<RangePage<KeyEntry>?> TryScanAsync(KeyRange range, ScanOptions options, bool isStale, CancellationToken token)
+    {
+        var scan = _client.Scan(range, options with { Continuation = null, Limit = options.Limit + 1, PageSize = options.Limit + 1 }, token);
+        var page = await KeyScans.ReadPageAsync(scan, options.Limit).ConfigureAwait(false);
+        return scan.HasLaterPages && !isStale ? null : page;
     }
 
     private EntryRange? TryResolve(KnownIndexes known, ScanOptions options)

@@ -4,7 +4,8 @@ namespace RaftKv.Hosting.Indexes;
 /// A part of an index: equal values for its first properties, and bounds for the next one, as in <c>IndexRange.Of("blue").After(noon)</c>.
 /// </summary>
 /// <remarks>
-/// A value has the type of its property, or a related one, such as <c>int</c> for <c>decimal</c>. A range with a bound contains no null.
+/// A value has the type of its property, or a related one, such as <c>int</c> for <c>decimal</c>. A property with a converter takes only its
+/// own type. A range with a bound contains no null.
 /// </remarks>
 public readonly record struct IndexRange
 {

@@ -3,7 +3,7 @@ namespace RaftKv.Hosting.Indexes;
 /// <summary>Turns reads of entries into pages of records. An object serves one call.</summary>
 internal abstract class IndexReader(RecordStore store, IndexQuery query)
 {
-    private const int MaxEntries = 1_000;
+    private const int MaxEntries = 1_000, MaxSpareEntries = 1_000;
 
     protected RecordStore Store => store;
 
@@ -14,22 +14,21 @@ internal abstract class IndexReader(RecordStore store, IndexQuery query)
     {
         var limit = options.PageLimit;
         var records = new List<KeyEntry>(Math.Min(limit, MaxEntries));
-        var (continuation, skipped) = (options.Continuation, 0L);
-        do
+        var (continuation, spare) = (options.Continuation, 0);
+        while (true)
         {
-            // The reads grow with the number of stale entries, so that a long run of them takes few requests.
-            var count = (int)Math.Min(limit - records.Count + skipped, MaxEntries);
+            var (kept, wanted) = (records.Count, Math.Min(limit - records.Count, MaxEntries));
             var next = new ScanOptions
             {
                 Reverse = options.Reverse,
                 Consistency = options.Consistency,
                 Timeout = options.Timeout,
-                Limit = count,
+                Limit = wanted + spare,
                 Continuation = continuation,
             };
             var part = await ReadAsync(next, cancellationToken).ConfigureAwait(false);
             var entries = part.Entries.Items;
-            var used = 0;
+            var (used, skipped) = (0, 0);
             for (; used < entries.Count && records.Count < limit; used++)
             {
                 if (store.Keys.IsHit(part.Index, entries[used], part.Records[used]))
@@ -38,10 +37,18 @@ internal abstract class IndexReader(RecordStore store, IndexQuery query)
                     skipped++;
             }
 
+            if (skipped > spare && spare < MaxSpareEntries && entries.Count == next.Limit && part.Entries.Continuation is not null)
+            {
+                // A longer read replaces this one. A read of only the rest would miss or repeat a record that has moved meanwhile.
+                records.RemoveRange(kept, records.Count - kept);
+                spare = Math.Min(2 * skipped, MaxSpareEntries);
+                continue;
+            }
+
             continuation = used < entries.Count ? Continuations.Encode(entries[used - 1].Key.Span) : part.Entries.Continuation;
+            if (continuation is null || records.Count == limit)
+                return new RangePage<KeyEntry> { Items = records, Continuation = continuation };
         }
-        while (continuation is not null && records.Count < limit);
-        return new RangePage<KeyEntry> { Items = records, Continuation = continuation };
     }
 
     protected static RangePage<KeyEntry> PageOf(EntryRange single, Entry? entry) =>

@@ -55,7 +55,8 @@ internal static class RecordProperties
         isExact = type is not null && Plain(type.Type).IsInstanceOfType(value) && IsFinite(value);
         if (isExact)
             return JsonSerializer.SerializeToElement(value, type!);
-        if (type is not null && field.Kind == FieldKind.Other)
+        // A value of a related type would bypass the converter, and be compared with JSON of another form.
+        if (type is not null && (field.Kind == FieldKind.Other || (HasConverter(type) && IsFinite(value))))
             return null;
         if (value is string text)
             return (field.Kind == FieldKind.Other ? TryParse(text) : null) ?? Quote(text);
@@ -77,6 +78,9 @@ internal static class RecordProperties
     // The serializer refuses infinity by default, but it is a usual bound.
     private static bool IsFinite(object value) =>
         value is not (double.PositiveInfinity or double.NegativeInfinity or float.PositiveInfinity or float.NegativeInfinity);
+
+    private static bool HasConverter(JsonTypeInfo type) =>
+        type.Options.Converters.Any(converter => converter.CanConvert(type.Type) || converter.CanConvert(Plain(type.Type)));
 
     private static Type Plain(Type type) => Nullable.GetUnderlyingType(type) ?? type;
 

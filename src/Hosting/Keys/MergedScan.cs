@@ -36,13 +36,17 @@ internal sealed class MergedScan(TenantClient client, ScanOptions options, Actio
     /// <inheritdoc cref="PartitionRequest{T}.ReservePage"/>
     public Func<Func<int, bool>>? ReservePage { get; init; }
 
+    /// <summary>True if a partition has been asked for a second page, which shows another moment than its first.</summary>
+    public bool HasLaterPages { get; private set; }
+
     /// <summary>The library's own scans have no limiter. They need all keys, and read a small catalogue as of one moment.</summary>
     private int FirstSize => options.PageSize != 0 ? options.PageSize
         : options.Limit != 0 ? Math.Min(options.Limit, ScanOptions.DefaultPageSize)
         : client.Limiter is null ? ScanOptions.DefaultPageSize : FirstPageSize;
 
     /// <summary>Lists the entries from a key on, inclusive. A reverse scan begins before the key.</summary>
-    public ScanEntries RunAsync(ReadOnlyMemory<byte> from, CancellationToken cancellationToken) => new(MergeAsync(from, cancellationToken), options);
+    public ScanEntries RunAsync(ReadOnlyMemory<byte> from, CancellationToken cancellationToken) =>
+        new(this, MergeAsync(from, cancellationToken), options);
 
     private async IAsyncEnumerable<PagePart> MergeAsync(ReadOnlyMemory<byte> from, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
@@ -78,6 +82,7 @@ internal sealed class MergedScan(TenantClient client, ScanOptions options, Actio
     {
         while (cursor.Position == cursor.Page.Entries.Count && cursor.Page.HasMore)
         {
+            HasLaterPages = true;
             // The short pages and the first full one are one operation for the tenant's quota.
             var grows = options.PageSize == 0 && cursor.PageSize < ScanOptions.DefaultPageSize;
             if (grows)

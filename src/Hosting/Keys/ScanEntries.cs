@@ -8,8 +8,11 @@ namespace RaftKv.Hosting.Keys;
 internal readonly record struct PagePart(List<KeyEntry> Entries, int Start, int End);
 
 /// <summary>Enumerates the entries that a scan lists. Only the step to the next part runs an asynchronous method.</summary>
-internal sealed class ScanEntries(IAsyncEnumerable<PagePart> parts, ScanOptions options) : IAsyncEnumerable<KeyEntry>
+internal sealed class ScanEntries(MergedScan scan, IAsyncEnumerable<PagePart> parts, ScanOptions options) : IAsyncEnumerable<KeyEntry>
 {
+    /// <inheritdoc cref="MergedScan.HasLaterPages"/>
+    public bool HasLaterPages => scan.HasLaterPages;
+
     public IAsyncEnumerator<KeyEntry> GetAsyncEnumerator(CancellationToken cancellationToken = default) =>
         new Enumerator(new GuardedEnumerable<PagePart>(parts).GetAsyncEnumerator(cancellationToken), options);
 

@@ -84,6 +84,25 @@ public class IndexLoadTests
         await t.AssertConsistentAsync(2);
     }
 
+    [Fact]
+    public async Task A_page_whose_entries_need_two_answers_shows_one_moment()
+    {
+        await using var t = await IndexedTenant.StartAsync(4, hasIndexes: false);
+        var people = t.RemoteTenant.Records("{long}/", PersonJson.Default.Person);
+        await people.AddIndexAsync("age", ["Age"]);
+        await t.RemoteTenant.TransactAsync(async tx =>
+        {
+            // One of four partitions returns 256 KiB at a time.
+            for (var i = 0; i < 200; i++)
+                await people.In(tx).PutAsync(i == 0 ? "mover" : $"{i}".PadRight(800), new Person(null, i));
+        });
+        await UnderWritesAsync((_, n) => people.PutAsync("mover", new Person(null, n % 2 * 999)).AsTask(), async () =>
+        {
+            for (var i = 0; i < 20; i++)
+                Assert.Equal(200, (await people.GetPageAsync("age", IndexRange.All, new() { Limit = 300 })).Items.Count);
+        });
+    }
+
     private static async Task UnderWritesAsync(Func<int, int, Task> write, Func<Task> work)
     {
         var working = Task.Run(work);

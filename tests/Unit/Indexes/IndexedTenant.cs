@@ -29,9 +29,19 @@ internal sealed record Person(string? Email, int Age = 0)
 
     public decimal Balance { get; init; }
 
+    [JsonConverter(typeof(CentsConverter))]
+    public decimal? Price { get; init; }
+
     public Home? Home { get; init; }
 
     public string[]? Tags { get; init; }
+}
+
+internal sealed class CentsConverter : JsonConverter<decimal>
+{
+    public override decimal Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) => reader.GetDecimal() / 100;
+
+    public override void Write(Utf8JsonWriter writer, decimal value, JsonSerializerOptions options) => writer.WriteNumberValue(value * 100);
 }
 
 [JsonSourceGenerationOptions(JsonSerializerDefaults.Web, DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault)]

@@ -53,6 +53,17 @@ public class RecordSetTests
     }
 
     [Fact]
+    public async Task A_bound_never_bypasses_the_converter_of_its_property()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await t.People.AddIndexAsync("price", ["Price"]);
+        await t.People.PutAsync("cheap", new Person(null) { Price = 1 });
+        await t.People.PutAsync("dear", new Person(null) { Price = 9 });
+        Assert.Equal("dear", await t.KeysAsync("price", IndexRange.All.From(5m)));
+        await Assert.ThrowsAsync<ArgumentException>(async () => await t.People.FindAsync("price", IndexRange.All.From(5)));
+    }
+
+    [Fact]
     public async Task Wrong_arguments_are_refused()
     {
         await using var t = await IndexedTenant.StartAsync();
@@ -150,6 +161,17 @@ public class RecordSetTests
         Assert.True((await t.People.VerifyIndexesAsync()).IsConsistent);
         await t.Cluster.Clock.AdvanceAsync(TimeSpan.FromHours(0.5));
         await t.AssertConsistentAsync(2);
+    }
+
+    [Fact]
+    public async Task A_repair_extends_the_entries_of_a_record_that_has_lost_its_expiry()
+    {
+        await using var t = await IndexedTenant.StartAsync();
+        await t.People.PutAsync("a", new Person("a"), new() { ExpiresAfter = TimeSpan.FromHours(1) });
+        await t.Tenant.View("p/", PersonJson.Default.Person).PutAsync("a", new Person("a"));
+        Assert.Equal(2, (await t.People.VerifyIndexesAsync(repair: true)).MissingEntries);
+        await t.Cluster.Clock.AdvanceAsync(TimeSpan.FromHours(2));
+        await t.AssertConsistentAsync(1);
     }
 
     [Fact]
