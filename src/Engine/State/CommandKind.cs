@@ -336,6 +336,9 @@ public enum CommandKind : byte
     [SinceLevel(5)]
     SetWallLead = 208,
 
+    [SinceLevel(5)]
+    QueuePoll = 209,
+
     // Singletons, schedules, the cache and pools of workers: 210 to 219
     [SinceLevel(4)]
     PutBeyondQuota = 210,

@@ -29,10 +29,11 @@ internal static class QueueRequests
         this TenantClient client, byte[] key, byte[] command, TimeSpan? timeout, bool isFollowUp, CancellationToken cancellationToken)
     {
         var kind = CommandEnvelope.Kind(command);
+        var isQuery = kind is CommandKind.QueuePeek or CommandKind.QueuePoll or CommandKind.QueueBrowse;
         var isTake = QueueExchangeCommand.IsTake(command);
         // The quota of operations has admitted the take. A refused renewal or completion would repeat the work.
         var operation = client.Rent<byte[]>(
-            key, kind is CommandKind.QueuePeek or CommandKind.QueueBrowse ? OperationKind.Read : OperationKind.Write, timeout,
+            key, isQuery ? OperationKind.Read : OperationKind.Write, timeout,
             continues: isFollowUp || isTake || QueueExchangeCommand.OnlySettles(command));
         operation.Command.Write(command);
         if (!isTake || client.Limiter is not { } limiter)

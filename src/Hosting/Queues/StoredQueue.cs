@@ -159,12 +159,13 @@ internal sealed class StoredQueue
     /// <param name="cancellationToken">Ends the wait.</param>
     public async ValueTask<(long Wait, ulong Revision)> PeekAsync(bool isOfWorker, CancellationToken cancellationToken)
     {
-        var query = CollectionCommands.Encode(into => QueuePeekCommand.Encode(into, DueKey));
+        var isPoll = Client.Executor.FeatureLevel >= FeatureLevel.Of(CommandKind.QueuePoll);
+        var query = CollectionCommands.Encode(into => QueuePeekCommand.Encode(into, DueKey, isPoll));
         var result = await SendAsync(Client, query, null, cancellationToken, isOfWorker).ConfigureAwait(false);
         // A call must see the messages of transactions that have committed. A worker hears of them through its watch.
-        if (!isOfWorker && Wait() > 0 && QueuePeekCommand.HasReservations(new CommandResult(result)))
+        if (isPoll && !isOfWorker && Wait() > 0 && QueuePeekCommand.HasReservations(new CommandResult(result)))
         {
-            await ContainsAsync([], cancellationToken).ConfigureAwait(false);
+            query = CollectionCommands.Encode(into => QueuePeekCommand.Encode(into, DueKey));
             result = await SendAsync(Client, query, null, cancellationToken, isFollowUp: true).ConfigureAwait(false);
         }
 

@@ -163,7 +163,7 @@ public sealed class QueueChannelTests : IAsyncLifetime
         using var stop = new CancellationTokenSource(Patience);
         await queue.ProcessAsync(
             (_, _) => Interlocked.Increment(ref handled) == Count ? stop.CancelAsync() : Task.CompletedTask, workers, stop.Token);
-        Assert.Equal(1, _sent.Count(kind => kind == CommandKind.QueuePeek));
+        Assert.Equal(1, _sent.Count(kind => kind is CommandKind.QueuePeek or CommandKind.QueuePoll));
         Assert.InRange(_sent.Count, Count / workers, (Count * entriesPerMessage) + workers);
     }
 

@@ -225,7 +225,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
     [ApiFact]
     public async Task Workers_that_get_no_answer_log_it_once_a_minute()
     {
-        _executor.Holds = Is(CommandKind.QueuePeek);
+        _executor.Holds = operation => CommandEnvelope.Kind(operation.Command.Span) is CommandKind.QueuePeek or CommandKind.QueuePoll;
         var (processing, start) = (Queue.ProcessAsync(BeginAsync, 1, _stop.Token), _clock.GetTimestamp());
         Fail(await NextHeldAsync());
         Assert.Contains("no leader", (await NextEventAsync(44)).Text, StringComparison.Ordinal);

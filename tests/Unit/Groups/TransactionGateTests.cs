@@ -83,6 +83,22 @@ public sealed class TransactionGateTests : IDisposable
     }
 
     [Fact]
+    public void A_peek_waits_for_earlier_additions_and_a_poll_for_none()
+    {
+        _node.FeatureLevel = FeatureLevel.Current;
+        _node.Answer(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        _node.Answer(Prepare(QueueDriver.Post("a")));
+        var (peek, poll) = (_node.Query(QueueDriver.Peek), _node.Query(QueueDriver.Poll));
+        _node.Run(5);
+        Assert.True(peek.CompletedAt < 0 && poll.CompletedAt >= 0);
+        Assert.Equal(ResultStatus.Ok, new CommandResult(_node.Answer(Prepare(QueueDriver.Post("b"), 2))).Status);
+        _node.Ask(into => EndTransactionsCommand.EncodeCommit(into, new VoteId(1, _session, 1), version: 1));
+        _node.Run(20);
+        Assert.True(peek.CompletedAt >= 0);
+        Assert.Equal(0, new CommandResult(peek.Result.Span).Number);
+    }
+
+    [Fact]
     public void A_count_and_a_removal_of_a_queue_wait_for_earlier_completions_and_not_for_later_ones()
     {
         _node.FeatureLevel = FeatureLevel.Current;

@@ -58,7 +58,7 @@ public sealed class ClientPortTests : IAsyncLifetime
     public async Task Only_the_commands_of_the_API_pass_and_only_queries_pass_with_a_read_only_token()
     {
         const string Queries = "AwaitLock CountRange ElementBrowse ElementGet ElementRequire ElementScan EndReservation Get ListGuards ListRange "
-            + "Preview QueueBrowse QueueList QueuePeek RangeRequire ReadTenure ReserveKeys SampleKeys Scan SortedSetGet SortedSetRange "
+            + "Preview QueueBrowse QueueList QueuePeek QueuePoll RangeRequire ReadTenure ReserveKeys SampleKeys Scan SortedSetGet SortedSetRange "
             + "SortedSetRequire StreamRange Watch";
         const string Writes = "AcquireLock AcquireLockBeyondQuota CompareAndSet Custom Delete DeleteListed "
             + "ElementPut ElementRemove Expire HashIncrement "

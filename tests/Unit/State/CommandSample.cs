@@ -100,6 +100,7 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.QueueExchange] = new(QueueDriver.Exchange(QueueDriver.Take(2), [], [QueueDriver.Add("mail")])) { Before = QueueDriver.Fill },
         [CommandKind.QueueWork] = new(QueueDriver.Exchange(QueueDriver.Take(1), [("absent", 1)], [])) { Before = QueueDriver.Fill },
         [CommandKind.QueuePost] = new(QueueDriver.Post("mail", id: "id")),
+        [CommandKind.QueuePoll] = new(QueueDriver.Poll) { Before = QueueDriver.Fill },
         [CommandKind.QueueCancel] = new(QueueDriver.Cancel("id")) { Before = QueueDriver.Fill },
         [CommandKind.SetWallLead] = new(into => SetWallLeadCommand.Encode(into, 5_000)) { Address = 0 },
         [CommandKind.QueueComplete] = new(QueueDriver.Complete(QueueDriver.FilledNumber, 1)) { Before = QueueDriver.Fill },

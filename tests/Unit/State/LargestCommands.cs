@@ -57,7 +57,7 @@ internal static class LargestCommands
         or CommandKind.CompareStates or CommandKind.SetFeatureLevel or CommandKind.SetPartition or CommandKind.DropPartition
         or CommandKind.BeginExport or CommandKind.BeginImport or CommandKind.Pause or CommandKind.Replace or CommandKind.SampleKeys
         or CommandKind.WatchGroup or CommandKind.DeleteListed or CommandKind.FenceTransaction
-        or CommandKind.QueueCancel or CommandKind.SetWallLead
+        or CommandKind.QueuePoll or CommandKind.QueueCancel or CommandKind.SetWallLead
         or CommandKind.QueueRemove or CommandKind.QueueComplete or CommandKind.ConfirmResults or CommandKind.SetMemoryCeiling
         or CommandKind.ReserveKeys or CommandKind.EndReservation
         // Other threads read the frozen state of a cut.

@@ -39,6 +39,8 @@ internal static class QueueDriver
 
     public static void Peek(PooledBuffer into) => QueuePeekCommand.Encode(into, "q:due"u8);
 
+    public static void Poll(PooledBuffer into) => QueuePeekCommand.Encode(into, "q:due"u8, isPoll: true);
+
     public static Action<PooledBuffer> Complete(string number, ulong token) =>
         into => QueueCompleteCommand.Encode(into, QueueKeys.Encode("q"u8), Bytes(number), token);
 

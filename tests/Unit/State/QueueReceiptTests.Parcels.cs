@@ -32,6 +32,7 @@ public sealed partial class QueueReceiptTests
         Assert.True(QueuePeekCommand.HasReservations(_group.Run(Peek)));
         End(vote, TransactionEnding.Committed);
         Vote(Post("d", id: "x"), ResultStatus.ConditionFailed);
+        Vote(Post("d", id: "x", mode: PostMode.Held), ResultStatus.ConditionFailed);
         Vote(Cancel("x"), ResultStatus.Ok, Post("d", id: "x"));
         Assert.True(Waits(AsVote(Post("e"))));
         Vote(Post("e"), ResultStatus.Conflict);

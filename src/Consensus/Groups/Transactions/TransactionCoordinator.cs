@@ -21,6 +21,7 @@ namespace RaftKv.Consensus.Groups.Transactions;
 /// transaction itself (CommitProtocolTests).
 /// Invariant: a waiting transaction holds keys only in groups with lower numbers than the one where it waits, so no
 /// circle of waiting transactions is possible (TransactionTests).
+/// Invariant: a vote shares a queue only after all other groups have voted, so messages have the serial order (QueueOrderTests).
 /// Invariant: a read-only transaction returns values that were all current at one moment. When one group has changed,
 /// all groups are asked again (ReadOnlyTransactionProperties). After <see cref="MaxPasses"/> passes it locks its keys,
 /// so it ends after a bounded number of steps (TransactionWaitTests).
@@ -35,6 +36,9 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
 
     /// <summary>Maximum number of passes of a read-only transaction without locks.</summary>
     private const int MaxPasses = 3;
+
+    /// <summary>Number of conflicts of a last vote that cannot wait, after which the transaction holds its queues.</summary>
+    private const int MaxSharingConflicts = 8;
 
     /// <summary>A limit for results up to this length applies to each group. The groups share a higher one.</summary>
     private const uint UnsharedLimit = 16 << 10;
@@ -71,6 +75,10 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     // After a conflict the groups are asked one after the other, in the order of their numbers. Each group lets the
     // transaction wait for its keys.
     private bool _isSequential;
+
+    // The participant that shares its queues, and so votes last; null if there is none.
+    private Participant? _sharing;
+    private int _sharingConflicts;
 
     // The caller's operation is completed, or is submitted without this coordinator.
     private volatile bool _hasEnded;
@@ -153,6 +161,7 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
                 HasDates = caller.HasDates,
             })];
         var isReadOnly = _parts.TrueForAll(p => p.IsReadOnly);
+        ChooseSharingGroup();
         // A client has run its passes itself, and only votes have a limit for their results.
         if (isReadOnly && _passes < MaxPasses && caller is not IRemoteCaller)
         {
@@ -170,6 +179,29 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
             node.Sessions.ReserveVotes([.. _participants.Select(p => p.Parts[0].Route.Group)], caller.Deadline,
                 (votes, refusal) => Run(static (coordinator, r) => coordinator.PrepareAllGroups(r.votes, r.refusal), (votes, refusal)));
     }
+
+    /// <summary>Moves the highest group with new messages to the end, and makes the other groups hold their queues.</summary>
+    private void ChooseSharingGroup()
+    {
+        _sharing = null;
+        if (_participants.Count == 1)
+            return;
+        if (_sharingConflicts < MaxSharingConflicts && _parts.Exists(static part => part.SharesQueues))
+        {
+            _sharing = _participants.FindLast(static p => p.Parts.Any(static part => part.SharesQueues))!;
+            _participants.Remove(_sharing);
+            _participants.Add(_sharing);
+        }
+
+        foreach (var part in _parts)
+        {
+            if (part.Route.Group != _sharing?.Parts[0].Route.Group)
+                part.HoldQueues();
+        }
+    }
+
+    /// <summary>True if a group votes after one with a higher number. A wait there could close a circle.</summary>
+    private bool IsOutOfOrder(Participant participant) => participant == _sharing && participant.Vote.Group < _participants[^2].Vote.Group;
 
     private uint? FindLostGroup()
     {
@@ -388,8 +420,8 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
         foreach (var participant in _participants)
         {
             var vote = participant.Vote;
-            PrepareTransactionCommand.Encode(participant.Command, votes[0], vote == votes[0] ? votes[1..] : [], _isSequential, patience,
-                participant.Batches);
+            PrepareTransactionCommand.Encode(participant.Command, votes[0], vote == votes[0] ? votes[1..] : [],
+                _isSequential && !IsOutOfOrder(participant), patience, participant.Batches);
             var acknowledgedBelow = node.Sessions.AcknowledgedBelow(vote);
             CommandEnvelope.SetIdentity(participant.Command.WritableSpan, vote.Session, vote.Sequence, acknowledgedBelow);
             if (ResultLimitOf(participant) is > 0 and var limit)
@@ -402,7 +434,7 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
         if (_isSequential)
             _participants[0].Submit(executor, OperationKind.Write, caller.Deadline, RetryTime());
         else
-            _participants.ForEach(p => p.Submit(executor, OperationKind.Write, caller.Deadline, RetryTime()));
+            _participants.FindAll(p => p != _sharing).ForEach(p => p.Submit(executor, OperationKind.Write, caller.Deadline, RetryTime()));
     }
 
     /// <summary>Returns the share of a group in the caller's limit for the result; 0 for no limit.</summary>
@@ -418,17 +450,19 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
         // Read before the counter: groups answer on their own threads, and the thread with the last answer may start
         // the next attempt before another one continues here.
         var isSequential = _isSequential && participant.Vote.Session != 0;
+        var sharing = _sharing;
         var left = Interlocked.Decrement(ref _pendingAnswers);
-        if (isSequential && participant.HasAccepted && left > 0)
+        var isRoundOver = isSequential || left == 0 || (left == 1 && sharing is not null);
+        if (isRoundOver && left > 0 && _participants[..^left].TrueForAll(static p => p.HasAccepted))
             _participants[^left].Submit(executor, OperationKind.Write, caller.Deadline);
-        else if (left == 0 || isSequential)
+        else if (isRoundOver)
             OnAllAnswered();
     }
 
     private void OnAllAnswered()
     {
-        // A sequential transaction that was rejected has not asked the remaining groups.
-        var asked = _participants[..^(_isSequential ? _pendingAnswers : 0)];
+        // A transaction that was rejected has not asked the groups of its later rounds.
+        var asked = _participants[..^_pendingAnswers];
         // In one group the batch was an ordinary write, whose own id serves to ask for the outcome.
         if (asked[0].Vote.Session == 0)
             caller.Request = asked[0].Request;
@@ -538,6 +572,8 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
             case ResultStatus.Conflict when !isLate:
                 Sometimes.Reached(Sometimes.TransactionConflict);
                 _isSequential = true;
+                if (IsOutOfOrder(against) && ++_sharingConflicts < MaxSharingConflicts)
+                    _retryPause = Math.Clamp(2 * _retryPause, ShortestPause, LongestPause);
                 _conflict = KeyConflict.Read(new CommandResult(against.Result.Span)) is { } held ? against.DescribeConflict(held) : null;
                 SplitByPartition();
                 break;

@@ -3,6 +3,7 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
@@ -18,6 +19,10 @@ internal sealed class TransactionPart : IDisposable
 
     // The commands that require a range in all partitions.
     private HashSet<int>? _ranges;
+
+    // The offsets in the batch at which a command has PostMode.Shared.
+    private List<int>? _sharedModes;
+    private bool _cancelsMessages;
     private BatchBuilder _builder;
 
     private TransactionPart(IKeyRouter keys, PartitionRoute route, ulong hash, bool allOrNothing)
@@ -42,6 +47,9 @@ internal sealed class TransactionPart : IDisposable
 
     /// <summary>True if the part has no condition and no write.</summary>
     public bool IsReadOnly { get; private set; } = true;
+
+    /// <summary>True if the part can add its messages without holding their queues. A cancellation holds its queue anyway.</summary>
+    public bool SharesQueues => _sharedModes is not null && !_cancelsMessages;
 
     /// <summary>Splits a batch or a single delete by partition, in the order of the partition numbers.</summary>
     /// <param name="level">The feature level of the cluster.</param>
@@ -125,6 +133,10 @@ internal sealed class TransactionPart : IDisposable
             part._builder.Add(kind, body);
             part._commands.Add(i);
             part.IsReadOnly &= kind.IsReadOnly();
+            RequiredCommand.Unwrap(ref kind, ref body);
+            part._cancelsMessages |= kind == CommandKind.QueueCancel;
+            if (kind == CommandKind.QueuePost && body is [(byte)PostMode.Shared, ..])
+                (part._sharedModes ??= []).Add(part._batch.Length - body.Length);
         }
 
         parts = [.. found.Values.OrderBy(p => p.Route.Partition)];
@@ -180,6 +192,9 @@ internal sealed class TransactionPart : IDisposable
         var number = into.WritableSpan[(CommandResult.HeadSize + 1)..];
         BinaryPrimitives.WriteUInt32LittleEndian(number, (uint)places[(int)BinaryPrimitives.ReadUInt32LittleEndian(number)]);
     }
+
+    /// <summary>Makes the part's vote hold the queues to which it adds messages.</summary>
+    public void HoldQueues() => _sharedModes?.ForEach(offset => _batch.WritableSpan[offset] = (byte)PostMode.Held);
 
     public void Dispose() => _batch.Dispose();
 

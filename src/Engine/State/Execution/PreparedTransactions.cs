@@ -244,6 +244,10 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         return false;
     }
 
+    /// <summary>True if an entry up to <paramref name="index"/> has reserved numbers in the queue whose first key has this hash.</summary>
+    public bool AddsToQueue(ulong queue, ulong index) =>
+        _queueUses.TryGetValue(UsedQueue.CompletionsOf(queue), out var uses) && uses.Exists(use => use.Reserved is not null && use.Index <= index);
+
     /// <summary>Returns the numbers that votes have reserved in a queue of the selected partition. The present vote counts too.</summary>
     public QueueReservation? FindReserved(ReadOnlySpan<byte> due)
     {

@@ -39,6 +39,9 @@ public sealed class CommandScope
     /// <summary><see cref="UsedQueue.CompletionsOf"/> for the queues of which a vote adds or completes a message.</summary>
     public List<ulong> Completions { get; } = [];
 
+    /// <summary>Hash of the queue whose new messages a query awaits, although it passes completions; null if there is none.</summary>
+    public ulong? PeekedQueue { get; private set; }
+
     /// <summary>Partitions of which the command uses all keys.</summary>
     public List<uint> Partitions { get; } = [];
 
@@ -71,6 +74,7 @@ public sealed class CommandScope
         BatchPartitions.Clear();
         IsReadOnly = true;
         HasRanges = false;
+        PeekedQueue = null;
         if (command.Length < CommandEnvelope.Size)
             return;
         _isVote = CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction;
@@ -91,6 +95,8 @@ public sealed class CommandScope
     public void ReadQuery(ReadOnlySpan<byte> query, StateMachine machine)
     {
         Read(query);
+        if (Keys is [var queue] && CommandEnvelope.Kind(query) == CommandKind.QueuePeek)
+            PeekedQueue = queue;
         if (Partitions is not [var partition] || CommandEnvelope.Kind(query) is not (CommandKind.Scan or CommandKind.CountRange)
             || !machine.AreHiddenKeysKnown(partition))
             return;

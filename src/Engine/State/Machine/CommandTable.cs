@@ -71,6 +71,7 @@ public static class CommandTable
         QueueCompleteCommand.RedeemDefinition,
         QueueClearCommand.Definition,
         QueuePeekCommand.Definition,
+        QueuePeekCommand.PollDefinition,
         QueuePostCommand.Definition,
         QueueCancelCommand.Definition,
         QueueListCommand.Definition,

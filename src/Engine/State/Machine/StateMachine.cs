@@ -183,7 +183,8 @@ public sealed partial class StateMachine : IDisposable
     public bool ShouldDelayQuerySince(CommandScope scope, ulong index) => scope.Keys.Exists(key => _context.Holds.IsHiddenSince(key, index));
 
     /// <inheritdoc cref="PreparedTransactions.UsesQueue"/>
-    public bool IsQueueInTransaction(CommandScope scope, ulong index) => _context.Prepared.UsesQueue(scope.AwaitedCompletions, index);
+    public bool IsQueueInTransaction(CommandScope scope, ulong index) => _context.Prepared.UsesQueue(scope.AwaitedCompletions, index)
+        || (scope.PeekedQueue is { } queue && _context.Prepared.AddsToQueue(queue, index));
 
     /// <summary>
     /// True if a command must wait: a prepared transaction has read a key that the command changes, or writes a key that the

@@ -229,9 +229,10 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         {
             if (!sources.TryGetValue(backup.Partition, out var source))
                 continue;
-            if (executor.FeatureLevel < FeatureLevel.Current && RestorePlan.FindNewestKind(backup.Records.Span) is var kind)
+            if (executor.FeatureLevel < FeatureLevel.Current
+                && RestorePlan.FindNewestKind(backup.Records.Span, backup.Header.Needs) is var (kind, level))
                 await RequireLevelAsync(
-                    ValueKindTable.LevelOf(kind),
+                    level,
                     $"Tenant {TenantDatabase.TenantOf(source.Load.Source.Name)} has {RestorePlan.Describe(kind)}, which need",
                     reporter,
                     cancellationToken).ConfigureAwait(false);

@@ -3,6 +3,8 @@ using System.Text.Json;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.Store;
@@ -77,13 +79,19 @@ internal static class RestorePlan
         return guards;
     }
 
-    /// <summary>Returns the kind that needs the highest feature level among some <see cref="TransferredRecords"/>.</summary>
-    public static ValueKind FindNewestKind(ReadOnlySpan<byte> records)
+    /// <summary>Returns the kind that needs the highest feature level among some <see cref="TransferredRecords"/>, and that level.</summary>
+    /// <remarks>The header of a queue does not show whether its messages have dates, so the level of the backup decides.</remarks>
+    public static (ValueKind Kind, int Level) FindNewestKind(ReadOnlySpan<byte> records, int backupLevel)
     {
-        var newest = ValueKind.Bytes;
+        var (newest, postLevel) = (ValueKind.Bytes, FeatureLevel.Of(CommandKind.QueuePost));
         for (var read = new TransferredRecords(records); read.MoveNext();)
+        {
+            if (backupLevel >= postLevel && (read.Header.Kind == ValueKind.Queue || QueuePostCommand.IsParcel(read.Key)))
+                return (ValueKind.Queue, postLevel);
             newest = ValueKindTable.LevelOf(read.Header.Kind) > ValueKindTable.LevelOf(newest) ? read.Header.Kind : newest;
-        return newest;
+        }
+
+        return (newest, ValueKindTable.LevelOf(newest));
     }
 
     /// <summary>Names the data of a kind above the first feature level.</summary>

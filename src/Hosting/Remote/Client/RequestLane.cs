@@ -47,7 +47,7 @@ internal sealed class RequestLane(GroupSender group, LaneKind kind)
             (_, OperationKind.Write) => LaneKind.Write,
             (CommandKind.Watch or CommandKind.WatchGroup or CommandKind.AwaitLock or CommandKind.ReadTenure, _) => null,
             (CommandKind.ReserveKeys or CommandKind.EndReservation, _) => null,
-            (CommandKind.QueuePeek, _) => LaneKind.Peek,
+            (CommandKind.QueuePeek or CommandKind.QueuePoll, _) => LaneKind.Peek,
             (_, OperationKind.StaleRead) => LaneKind.StaleRead,
             _ => LaneKind.Read,
         };

@@ -43,7 +43,7 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
     public readonly bool IsFollowUp => operation.CommandKind is CommandKind.Watch or CommandKind.AwaitLock or CommandKind.ReadTenure
         or CommandKind.ReserveKeys or CommandKind.EndReservation
         or CommandKind.RenewLock or CommandKind.ReleaseLock or CommandKind.WithdrawClaim || QueueExchangeCommand.OnlySettles(operation.Command.Span)
-        || operation is { CommandKind: CommandKind.QueuePeek, IsClaimedFollowUp: true };
+        || operation is { CommandKind: CommandKind.QueuePeek or CommandKind.QueuePoll, IsClaimedFollowUp: true };
 
     public static CommandReview Of(PortOperation operation, TenantMap map, TokenGrant grant, ClientPort port)
     {

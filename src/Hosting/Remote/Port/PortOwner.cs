@@ -59,7 +59,7 @@ internal sealed class PortOwner(uint id, NodeRuntime runtime)
         }
 
         Peeks.Rate = FollowUps.Rate = (long)PeekTokens * limiter.OperationsPerSecond;
-        if (operation.CommandKind == CommandKind.QueuePeek)
+        if (operation.CommandKind is CommandKind.QueuePeek or CommandKind.QueuePoll)
             return !limiter.LimitsOperations || Peeks.TryTake(PeekTokens, runtime.Now);
         if (FollowUps.TryTake(1 + Pace.TokensFor(operation.Command.Length), runtime.Now))
             operation.Pace = FollowUps;

@@ -8,6 +8,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Transactions;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
@@ -117,6 +118,28 @@ public sealed class BackupOfHashesTests
         async Task WriteAsync(Action<PooledBuffer> encode) => Assert.Equal(
             ResultStatus.Ok,
             await PendingOperation<ResultStatus>.SendAsync(node.Runtime, route, OperationKind.Write, Patience, encode, StatusOf, default));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Level_4_refuses_the_messages_of_level_5(bool isParcel)
+    {
+        await using var cluster = await MemoryCluster.StartAsync(1, o => o.RequestTimeout = Patience);
+        var node = cluster.Nodes[0].Node;
+        var shop = await node.Tenants.CreateAsync("shop", new TenantSettings { Partitions = 1 });
+        await shop.Queue("q").EnqueueAsync("m", new() { DueAt = DateTimeOffset.MaxValue, Id = "id" });
+        if (isParcel && await shop.Queue("q").CancelAsync("id"))
+            await shop.PutAsync(QueueDriver.Text(UsedQueue.ParcelKeyOf("{q}:due"u8, 0)), "");
+        using var backup = new MemoryStream();
+        await node.BackupAsync(backup, new BackupOptions { Tenants = ["shop"] });
+        backup.Position = 0;
+        using var groups = new SeparateGroups(1);
+        groups[0].FeatureLevel = groups[1].FeatureLevel = 4;
+        var tenants = new TenantDirectory(groups, () => new HashRing([new(1)], virtualNodes: 16), new CommandLimits(), Patience);
+        var refusal = await Assert.ThrowsAsync<RestoreException>(
+            () => new ClusterRestore(groups, tenants.Parts, Patience).RunAsync(backup, new RestoreOptions(), default));
+        Assert.Contains("queues in a newer format, which need feature level 5", refusal.Message, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -6,25 +6,23 @@ using RaftKv.Engine.Store;
 namespace RaftKv.Engine.State.Commands.Queues;
 
 /// <summary>
-/// Tells a worker how long to wait, without a log entry.
+/// Tells a worker how long to wait, without a log entry. The query waits for earlier votes that add messages, because they may have committed.
 /// Result: Ok, the milliseconds until a message is due (8; 0 if one is, at most 2^31 - 1, which an empty queue has too), and the log time from
 /// which they count (8). That is the time of the last entry, so it can be long ago. A byte 1 follows if votes have new messages.
 /// Body: the queue's first key (the rest).
 /// </summary>
 public readonly ref struct QueuePeekCommand : IRecordCommand<QueuePeekCommand>
 {
-    internal static CommandDefinition Definition { get; } = CommandDefinition.ForRecord<QueuePeekCommand>(
-        CommandKind.QueuePeek, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch) with
-    {
-        ForClients = CommandDefinition.IsWellFormed<QueuePeekCommand>,
-        PassesCompletions = true,
-    };
+    internal static CommandDefinition Definition { get; } = Define(CommandKind.QueuePeek);
+
+    /// <summary>The kind that does not wait for votes that add messages.</summary>
+    internal static CommandDefinition PollDefinition { get; } = Define(CommandKind.QueuePoll);
 
     public ReadOnlySpan<byte> Key { get; private init; }
 
-    public static void Encode(PooledBuffer into, ReadOnlySpan<byte> key)
+    public static void Encode(PooledBuffer into, ReadOnlySpan<byte> key, bool isPoll = false)
     {
-        into.WriteEnvelope(CommandKind.QueuePeek);
+        into.WriteEnvelope(isPoll ? CommandKind.QueuePoll : CommandKind.QueuePeek);
         into.Write(key);
     }
 
@@ -56,4 +54,11 @@ public readonly ref struct QueuePeekCommand : IRecordCommand<QueuePeekCommand>
         if (context.Prepared.FindReserved(Key) is not null)
             context.Reply.Buffer.WriteByte(1);
     }
+
+    private static CommandDefinition Define(CommandKind kind) => CommandDefinition.ForRecord<QueuePeekCommand>(
+        kind, CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.InBatch) with
+    {
+        ForClients = CommandDefinition.IsWellFormed<QueuePeekCommand>,
+        PassesCompletions = true,
+    };
 }

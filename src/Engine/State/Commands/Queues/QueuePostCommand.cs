@@ -1,6 +1,7 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.State.Transactions;
 
 namespace RaftKv.Engine.State.Commands.Queues;
 
@@ -12,6 +13,9 @@ public enum PostMode : byte
 
     /// <summary>A vote holds only the id (<see cref="QueueParcel"/>). An id in use ends the command as ConditionFailed.</summary>
     Shared = 1,
+
+    /// <summary>The results are those of <see cref="Shared"/>, but a vote holds the queue.</summary>
+    Held = 2,
 }
 
 /// <summary>
@@ -51,6 +55,9 @@ public readonly ref struct QueuePostCommand : ICommand<QueuePostCommand>
     /// <summary>Returns the delay that stands for a date, which is in milliseconds since the Unix epoch.</summary>
     public static long DelayUntil(long date) => DatedMessages.Base + Math.Max(date, 0);
 
+    /// <summary>True for the key under which a backup has the new message of a vote.</summary>
+    public static bool IsParcel(ReadOnlySpan<byte> key) => !UsedQueue.QueueOfParcel(key).IsEmpty;
+
     public static bool CanShare(ReadOnlySpan<byte> keys, int valueLength) => keys.Length <= MaxSharedKeys && valueLength <= MaxSharedValue;
 
     public static void Encode(PooledBuffer into, PostMode mode, ReadOnlySpan<byte> keys, ReadOnlySpan<byte> value, long delay, ReadOnlySpan<byte> id)
@@ -66,7 +73,7 @@ public readonly ref struct QueuePostCommand : ICommand<QueuePostCommand>
         if (body.IsEmpty || !QueueAddCommand.TryRead(body[1..], out var addition))
             return false;
         command = new QueuePostCommand { Body = body, Addition = addition };
-        return command.Mode == PostMode.Plain || (command.Mode == PostMode.Shared && CanShare(addition.Keys, addition.Value.Length));
+        return command.Mode is PostMode.Plain or PostMode.Held || (command.Mode == PostMode.Shared && CanShare(addition.Keys, addition.Value.Length));
     }
 
     void ICommand<QueuePostCommand>.Apply(CommandContext context)
@@ -74,7 +81,7 @@ public readonly ref struct QueuePostCommand : ICommand<QueuePostCommand>
         if (context.Reply.RefusesSize(0, Value.Length))
             return;
         var isAdded = Mode == PostMode.Shared && context.Tracker.IsActive ? QueueParcel.Stage(context, this) : Addition.Store(context);
-        if (isAdded == false && Mode == PostMode.Shared)
+        if (isAdded == false && Mode != PostMode.Plain)
             context.Reply.Write(ResultStatus.ConditionFailed);
         else if (isAdded is not null)
             context.Reply.WriteNumber(isAdded.Value ? 1 : 0);
