@@ -39,7 +39,7 @@ part_start() { bench start "$out/service/service" --seconds 1,10 --rounds 1; }
 part_backup() { bench backup --megabytes 256 && bench cuts && bench restore --server "$server" --mebibytes 256; }
 
 part_restart() {
-    bench restart --server "$server" --rounds 11 --reload &&
+    bench restart --server "$server" --rounds 3 --reload &&
         bench restart --server "$server" --nodes 3 --rate 5000 --overwrites 100000 --rounds 3
 }
 
