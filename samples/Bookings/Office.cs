@@ -32,7 +32,12 @@ internal sealed class Office(Tenant tenant)
     {
         if (string.IsNullOrWhiteSpace(member.Name) || !MailAddress.TryCreate(member.Email, out var mail) || mail.Address != member.Email)
             return Invalid("A member needs a name and a valid email.");
-        await _members.PutAsync(id, member);
+        await tenant.TransactAsync(async tx =>
+        {
+            // Only a ready index refuses every duplicate. The lookup throws if the index is missing or half-built.
+            await _members.In(tx).FindAsync("email", member.Email);
+            await _members.In(tx).PutAsync(id, member);
+        });
         return Results.NoContent();
     }
 

@@ -34,10 +34,24 @@ app.MapPut("/{customer}", async (string customer, TenantDirectory tenants) =>
     return Results.NoContent();
 });
 
-app.MapPut("/{customer}/members/{id}", (string id, Member member, Office office) => office.PutMemberAsync(id, member));
-app.MapGet("/{customer}/members", (string? after, Office office) => office.ListMembersAsync(after));
-app.MapGet("/{customer}/emails/{email}", (string email, Office office) => office.FindMemberAsync(email));
-app.MapGet("/{customer}/members/{id}/bookings", (string id, string? after, Office office) => office.ListBookingsAsync(id, after));
-app.MapPut("/{customer}/bookings/{id}", (string id, Booking booking, Office office) => office.BookAsync(id, booking));
-app.MapDelete("/{customer}/bookings/{id}", (string id, Office office) => office.CancelAsync(id));
+// A kill can leave a customer with a missing or half-built index. The next request that needs the index completes it.
+var routes = app.MapGroup("/{customer}").AddEndpointFilter(async (context, next) =>
+{
+    try
+    {
+        return await next(context);
+    }
+    catch (IndexNotReadyException)
+    {
+        await context.HttpContext.RequestServices.GetRequiredService<Office>().AddIndexesAsync();
+        return await next(context);
+    }
+});
+
+routes.MapPut("/members/{id}", (string id, Member member, Office office) => office.PutMemberAsync(id, member));
+routes.MapGet("/members", (string? after, Office office) => office.ListMembersAsync(after));
+routes.MapGet("/emails/{email}", (string email, Office office) => office.FindMemberAsync(email));
+routes.MapGet("/members/{id}/bookings", (string id, string? after, Office office) => office.ListBookingsAsync(id, after));
+routes.MapPut("/bookings/{id}", (string id, Booking booking, Office office) => office.BookAsync(id, booking));
+routes.MapDelete("/bookings/{id}", (string id, Office office) => office.CancelAsync(id));
 app.Run();

@@ -36,6 +36,7 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
     public async Task No_booking_overlaps_or_is_lost_and_each_index_equals_its_records_after_kills_a_split_and_a_build()
     {
         await MembersHaveUniqueAddressesAsync();
+        await MissingIndexesAdmitNoDuplicateAsync();
         await BookingsAreCheckedAndRemindedAsync();
         await ImportAsync();
 
@@ -89,6 +90,15 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
         Assert.Equal(new("ada", ada), Parse<Item<Member>>(await GetAsync("tour/emails/Ada@Example.com")));
         await GetAsync("tour/emails/bob@example.com", HttpStatusCode.NotFound);
         await GetAsync("tour/members?after=nonsense", HttpStatusCode.BadRequest);
+    }
+
+    /// <summary>Starts from what a kill leaves between the creation of a tenant and that of its indexes.</summary>
+    private async Task MissingIndexesAdmitNoDuplicateAsync()
+    {
+        await _cluster.Client.Tenants.CreateAsync("bare");
+        await PutAsync("bare/members/ada", new Member("Ada", "ada@example.com"));
+        await PutAsync("bare/members/bob", new Member("Bob", "ada@example.com"), HttpStatusCode.Conflict);
+        await PutAsync("bare/bookings/1", At("blue", "ada", 0, 1));
     }
 
     private async Task BookingsAreCheckedAndRemindedAsync()
@@ -162,9 +172,9 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
             await AwaitBookingsAsync();
             await KillBuilderAsync();
 
-            // The sample's code does not know the index "start".
+            // A read continues the interrupted build. The sample's code does not know the index "start".
             await _cluster.Client.Tenants.AlterAsync("acme", settings => settings with { Partitions = Partitions });
-            var builds = Task.WhenAll(PutAsync("acme", null), AddStartIndexAsync());
+            var builds = Task.WhenAll(GetAsync("acme/members/m0/bookings"), AddStartIndexAsync());
             await _cluster.KillAndStartAsync(1);
             await builds;
             await _cluster.UntilAsync("the split has ended", async () =>
