@@ -62,5 +62,7 @@ internal static class IndexBrowser
         ScanOptions options,
         CancellationToken cancellationToken) =>
         new DirectIndexReader(new RecordStore(client, prefix, sharesCache: false), new IndexQuery(index, IndexRange.Of([.. values]), null))
-            .GetPageAsync(options, cancellationToken);
+        {
+            ReadsOnce = true,
+        }.GetPageAsync(options, cancellationToken);
 }

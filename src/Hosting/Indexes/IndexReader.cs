@@ -5,6 +5,9 @@ internal abstract class IndexReader(RecordStore store, IndexQuery query)
 {
     private const int MaxEntries = 1_000, MaxSpareEntries = 1_000;
 
+    /// <summary>True if a page ends after one read of entries, even if stale entries leave it empty.</summary>
+    public bool ReadsOnce { get; init; }
+
     protected RecordStore Store => store;
 
     protected IndexQuery Query => query;
@@ -37,7 +40,7 @@ internal abstract class IndexReader(RecordStore store, IndexQuery query)
                     skipped++;
             }
 
-            if (skipped > spare && spare < MaxSpareEntries && entries.Count == next.Limit && part.Entries.Continuation is not null)
+            if (!ReadsOnce && skipped > spare && spare < MaxSpareEntries && entries.Count == next.Limit && part.Entries.Continuation is not null)
             {
                 // A longer read replaces this one. A read of only the rest would miss or repeat a record that has moved meanwhile.
                 records.RemoveRange(kept, records.Count - kept);
@@ -46,7 +49,7 @@ internal abstract class IndexReader(RecordStore store, IndexQuery query)
             }
 
             continuation = used < entries.Count ? Continuations.Encode(entries[used - 1].Key.Span) : part.Entries.Continuation;
-            if (continuation is null || records.Count == limit)
+            if (ReadsOnce || continuation is null || records.Count == limit)
                 return new RangePage<KeyEntry> { Items = records, Continuation = continuation };
         }
     }

@@ -83,6 +83,19 @@ public sealed class IndexApiTests
     }
 
     [Fact]
+    public async Task Many_entries_without_records_end_a_page()
+    {
+        await using var node = await HttpNode.StartAsync();
+        var members = await node.AddMembersAsync();
+        for (var i = 0; i < IndexLookup.MaxParts; i++)
+            await members.PutAsync($"lost{i}", new($"{i}", null, 0));
+        await node.Tenants.Open("orders").DeleteRangeAsync(KeyRange.Prefix("member/lost"));
+        var page = await ReadAsync<KeyList>(node, $"{Lookup}index=email&limit=1");
+        Assert.Empty(page.Keys);
+        Assert.Equal(3, (await ReadAsync<KeyList>(node, $"{Lookup}index=email&continuation={page.Continuation}")).Keys.Count);
+    }
+
+    [Fact]
     public async Task Long_definitions_neither_fill_the_list_nor_stay_in_the_node()
     {
         await using var node = await HttpNode.StartAsync();
