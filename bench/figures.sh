@@ -21,6 +21,7 @@ part_engines() {
 }
 
 part_records() { bench records "$out/engine/engine"; }
+part_busy() { bench busy-key; }
 part_peers() { bench peers --server "$server" --rounds 3 --seconds 1.5; }
 part_collections() { bench peers --server "$server" --collections --only raftkv,redis; }
 part_delay() { bench delay --server "$server" --delays 2/5,2/20,30/5,30/20,150/20; }
@@ -38,7 +39,7 @@ part_start() { bench start "$out/service/service" --seconds 1,10 --rounds 1; }
 part_backup() { bench backup --megabytes 256 && bench cuts && bench restore --server "$server" --mebibytes 256; }
 
 part_restart() {
-    bench restart --server "$server" --rounds 11 --reload &&
+    bench restart --server "$server" --rounds 3 --reload &&
         bench restart --server "$server" --nodes 3 --rate 5000 --overwrites 100000 --rounds 3
 }
 
@@ -60,7 +61,7 @@ part_curves() {
         "${curve[@]}" size --values 4096 65536
 }
 
-[ $# -gt 0 ] || set -- build engines records peers collections queue shards failover elements memory restart neighbour client customers pipeline \
+[ $# -gt 0 ] || set -- build engines records busy peers collections queue shards failover elements memory restart neighbour client customers pipeline \
     transactions watch start backup protection curves delay
 for part; do declare -F "part_$part" >/dev/null || { echo "there is no part $part" >&2; exit 2; }; done
 mkdir -p "$out"

@@ -340,7 +340,7 @@ public enum CommandKind : byte
     SetWallLead = 208,
 
     [SinceLevel(5)]
-    QueueImport = 209,
+    QueuePoll = 209,
 
     // Singletons, schedules, the cache and pools of workers: 210 to 219
     [SinceLevel(4)]
@@ -357,6 +357,10 @@ public enum CommandKind : byte
 
     [SinceLevel(4)]
     WatchGroup = 214,
+
+    // Imports: 220 to 229
+    [SinceLevel(5)]
+    QueueImport = 220,
 
     // Reservations of busy keys: 230 and 231
     [SinceLevel(5)]

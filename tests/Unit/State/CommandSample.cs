@@ -100,6 +100,7 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.QueueExchange] = new(QueueDriver.Exchange(QueueDriver.Take(2), [], [QueueDriver.Add("mail")])) { Before = QueueDriver.Fill },
         [CommandKind.QueueWork] = new(QueueDriver.Exchange(QueueDriver.Take(1), [("absent", 1)], [])) { Before = QueueDriver.Fill },
         [CommandKind.QueuePost] = new(QueueDriver.Post("mail", id: "id")),
+        [CommandKind.QueuePoll] = new(QueueDriver.Poll) { Before = QueueDriver.Fill },
         [CommandKind.QueueImport] =
             new(into => QueueImportCommand.Encode(into, "q"u8, new(default(MessageState) with { Id = new byte[1] }, 5, [1]))),
         [CommandKind.QueueCancel] = new(QueueDriver.Cancel("id")) { Before = QueueDriver.Fill },

@@ -7,7 +7,6 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Export;
-using RaftKv.Hosting.Indexes;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;

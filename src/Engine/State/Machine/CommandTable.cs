@@ -71,6 +71,7 @@ public static class CommandTable
         QueueCompleteCommand.RedeemDefinition,
         QueueClearCommand.Definition,
         QueuePeekCommand.Definition,
+        QueuePeekCommand.PollDefinition,
         QueuePostCommand.Definition,
         QueueCancelCommand.Definition,
         QueueImportCommand.Definition,
@@ -226,6 +227,9 @@ public static class CommandTable
     public static bool CanBeLinked(this CommandKind kind) => kind == CommandKind.Batch || kind.Has(CommandTraits.InBatch);
 
     public static bool IsUrgent(this CommandKind kind) => kind.Has(CommandTraits.Urgent);
+
+    /// <inheritdoc cref="CommandDefinition.PassesRanges"/>
+    public static bool PassesRanges(this CommandKind kind) => Find(kind) is { PassesRanges: true };
 
     /// <summary>True if clients send the command to work on their keys. False for moves, backups, expiry and other work of the nodes.</summary>
     public static bool IsClientWork(this CommandKind kind) =>
