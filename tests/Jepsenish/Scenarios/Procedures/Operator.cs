@@ -98,7 +98,7 @@ internal sealed partial class Operator(ShopCluster cluster, Customers customers,
             await AwaitReplicasAsync(added, votes: 2);
     }
 
-    /// <summary>dotnet.md: two of five instances are removed, and then stopped together. They are a majority of the first members.</summary>
+    /// <summary>deploy.md: two of five instances are removed, and then stopped together. They are a majority of the first members.</summary>
     public async Task ScaleInAsync()
     {
         if (cluster.All.Length == 3)
