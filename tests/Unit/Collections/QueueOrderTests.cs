@@ -16,7 +16,7 @@ using Xunit;
 
 namespace RaftKv.Tests.Unit.Collections;
 
-/// <summary>The votes of transactions that add messages, in two groups.</summary>
+/// <summary>The votes of transactions that add messages, in several groups.</summary>
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class QueueOrderTests : IAsyncLifetime
 {
@@ -66,6 +66,15 @@ public sealed class QueueOrderTests : IAsyncLifetime
         Assert.All(_executor.Votes, vote => Assert.Equal(vote.Group == GroupOf(_high), vote.Shares));
         Assert.Equal(["m"], await ListAsync(_low));
         Assert.Equal(["m"], await ListAsync(_high));
+    }
+
+    [Fact]
+    public async Task Each_of_three_groups_votes_once_and_the_sharing_group_votes_last()
+    {
+        var middle = Enumerable.Range(0, 100).Select(i => $"t{i}").First(tag => GroupOf(tag) > GroupOf(_low) && GroupOf(tag) < GroupOf(_high));
+        await WriteAsync("m", _high, _low, middle).WaitAsync(Patience);
+        Assert.Equal([(GroupOf(_low), false), (GroupOf(_high), false), (GroupOf(middle), true)], _executor.Votes.ToList());
+        Assert.Equal(["m"], await ListAsync(middle));
     }
 
     [Fact]

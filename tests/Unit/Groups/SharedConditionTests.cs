@@ -43,6 +43,18 @@ public sealed class SharedConditionTests : IDisposable
     }
 
     [Fact]
+    public void A_revision_that_is_not_applied_yet_is_not_shared()
+    {
+        PutSchema(Expiry.None);
+        _node.Ask(into => PutCommand.Encode(into, "schema"u8, "2"u8, expiry: Expiry.After(60_000)));
+        _revision++;
+        var (vote, batch) = (_node.Ask(Vote(1)), _node.Ask(into => Encode(into, 2)));
+        _node.Run(20);
+        Assert.Equal(ResultStatus.Ok, new CommandResult(vote.Result.Span).Status);
+        Assert.True(batch.CompletedAt < 0);
+    }
+
+    [Fact]
     public void A_write_of_the_key_waits_for_earlier_votes_and_precedes_later_ones()
     {
         PutSchema(Expiry.None);

@@ -86,6 +86,15 @@ public sealed class InterposedReadTests : IDisposable
     }
 
     [Fact]
+    public void A_half_applied_entry_has_no_stamp()
+    {
+        List<ulong> stamps = [_machine.ReadStamp()];
+        _state.AfterWrite = () => stamps.Add(_machine.ReadStamp());
+        Apply(1_000, into => PutCommand.Encode(into, "key"u8, "new"u8));
+        Assert.Equal([1UL, 0UL, 2UL], stamps.Append(_machine.ReadStamp()).Distinct());
+    }
+
+    [Fact]
     public void A_read_never_sees_a_batch_that_is_undone()
     {
         Apply(1_000, into => PutCommand.Encode(into, "big"u8, new byte[CommandLimits.ValueCeiling]));

@@ -105,6 +105,20 @@ public sealed partial class QueueReceiptTests
     }
 
     [Fact]
+    public void A_commit_keeps_the_revived_message_that_has_taken_its_number()
+    {
+        _group.Run(Clear);
+        // Queues that one entry creates give their messages the same numbers.
+        _group.Run(into => CommandSample.EncodeBatch(into, Add("c"), AddDead, AddDead));
+        var vote = Vote(Post("e", delay: 1));
+        Assert.Equal(2, QueueTakeCommand.ReadResult(_group.Run(Revive(9))).Moved);
+        End(vote, TransactionEnding.Committed);
+        Assert.Equal(["c", "dead", "dead", "e"], TakeAfterLease().Order(StringComparer.Ordinal));
+
+        static void AddDead(PooledBuffer into) => QueueAddCommand.Encode(into, QueueKeys.Encode("d"u8), "dead"u8, 0, []);
+    }
+
+    [Fact]
     public void Votes_reserve_the_room_of_their_messages_and_no_ceiling_stops_their_common_end()
     {
         _group.Run(into => SetPartitionCommand.Encode(into, new PartitionQuota(41 << 20, 1)));
