@@ -62,14 +62,10 @@ internal sealed class WaitingOperation(Operation operation)
                 _needsAllSlots |= !range.Terms.HasOneTag;
                 parts.Add([KeyPartitioner.HashOf(range.From)]);
             }
-            else
-            {
-            {
             // The end of a reservation goes wherever the other parts go.
-            if (kind != CommandKind.EndReservation || parts.Count == 0)
+            else if (kind != CommandKind.EndReservation || parts.Count == 0)
+            {
                 parts.AddRange(PartsOf(kind, command));
-        }
-
             }
         }
 
