@@ -8,6 +8,7 @@ using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Indexes;
 using RaftKv.Hosting.Metrics;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Remote;
@@ -96,8 +97,8 @@ public sealed class CatalogueRecordTests
     {
         Type[] messages = [typeof(JoinRequest), typeof(JoinAnswer), typeof(DirectoryCall), typeof(DirectoryReply), typeof(NodeLoad)];
         var written = new[] { typeof(GroupMap), typeof(MembersRecord) }.SelectMany(t => t.Assembly.GetTypes())
-            // No program writes the records of a backup again.
-            .Where(t => t.BaseType == typeof(JsonSerializerContext) && t != typeof(BackupJson))
+            // No program writes the records of a backup again. Indexes are a tenant's data, and refuse another version of their format.
+            .Where(t => t.BaseType == typeof(JsonSerializerContext) && t != typeof(BackupJson) && t != typeof(IndexJson))
             .SelectMany(c => c.GetCustomAttributesData().Where(a => a.AttributeType == typeof(JsonSerializableAttribute))
                 .Select(a => (Type)a.ConstructorArguments[0].Value!)).Except(messages);
         Assert.Equal(Records.Keys.OrderBy(t => t.Name), written.OrderBy(t => t.Name));
