@@ -70,6 +70,8 @@ internal sealed class MemoryStateStore : IStateStore
 
             Sometimes.Reached(Sometimes.CheckpointDamaged);
         }
+
+        store._sequence = DamagedStore.FirstSequence(files, directory);
         return sequences.Count == 0 ? store : throw new StoreDamagedException($"no checkpoint in {directory} is whole");
     }
 

@@ -1,3 +1,4 @@
+using System.Globalization;
 using RaftKv.Engine.Io;
 
 namespace RaftKv.Engine.Store.Checkpoints;
@@ -14,6 +15,9 @@ public static class DamagedStore
 {
     private const string Prefix = "damaged-";
 
+    /// <summary>Numbers of checkpoints that one store can use.</summary>
+    private const ulong SequencesPerStore = 1_000_000_000_000;
+
     /// <summary>Names that begin so belong to a checkpoint. They are renamed last: without them, the directory would look like a new store.</summary>
     private static readonly string[] Checkpoints = ["manifest-", "checkpoint-"];
 
@@ -21,13 +25,15 @@ public static class DamagedStore
     /// <exception cref="IOException">The disk failed.</exception>
     public static void SetAside(IFileSystem files, string directory)
     {
+        var successor = FirstSequence(files, directory);
         var names = files.List(directory).Where(n => !n.StartsWith(Prefix, StringComparison.Ordinal) && files.FileExists(Path.Combine(directory, n)));
         foreach (var isCheckpoint in names.ToLookup(IsCheckpoint).OrderBy(g => g.Key))
         {
             foreach (var name in isCheckpoint)
             {
                 var target = Path.Combine(directory, Prefix + name);
-                if (files.FileExists(target))
+                // A successor's checkpoints do not describe the log that was put aside.
+                if (files.FileExists(target) || (successor > 0 && SequenceOf(name) >= successor))
                     files.DeleteFile(Path.Combine(directory, name));
                 else
                     files.Rename(Path.Combine(directory, name), target);
@@ -36,6 +42,13 @@ public static class DamagedStore
             files.SyncDirectory(directory);
         }
     }
+
+    /// <summary>Returns the number at which the checkpoints of a new store begin, above those of the store that was put aside.</summary>
+    /// <remarks>After a failed sync, a power cut can bring a deleted checkpoint back. It must not pass for the newest one.</remarks>
+    public static ulong FirstSequence(IFileSystem files, string directory) =>
+        files.List(directory).Where(n => n.StartsWith(Prefix, StringComparison.Ordinal)).Max(n => SequenceOf(n[Prefix.Length..])) is { } last
+            ? ((last / SequencesPerStore) + 1) * SequencesPerStore
+            : 0;
 
     /// <summary>True if the directory contains files that were put aside.</summary>
     public static bool Exists(IFileSystem files, string directory) =>
@@ -49,6 +62,11 @@ public static class DamagedStore
             files.DeleteFile(Path.Combine(directory, name));
         files.SyncDirectory(directory);
     }
+
+    private static ulong? SequenceOf(string name) =>
+        IsCheckpoint(name) && ulong.TryParse(name.Split('-', '.')[1], NumberStyles.None, CultureInfo.InvariantCulture, out var number)
+            ? number
+            : null;
 
     private static bool IsCheckpoint(string name) => Checkpoints.Any(c => name.StartsWith(c, StringComparison.Ordinal));
 }

@@ -22,7 +22,7 @@ internal static class StoreRecovery
 
     /// <summary>
     /// Opens a store from the newest intact manifest with an intact log. The write-ahead log must reach back to an earlier manifest. A new
-    /// directory gets manifest 0 before the first file of the log. So a log without a manifest is damage, not a new store.
+    /// directory gets a manifest before the first file of the log. So a log without a manifest is damage, not a new store.
     /// </summary>
     /// <param name="create">Creates a store that has not read its log yet.</param>
     /// <param name="load">Reads every block of the log. Throws <see cref="StoreDamagedException"/> if one cannot be restored.</param>
@@ -115,7 +115,8 @@ internal static class StoreRecovery
     {
         if (HybridLogSegments.List(files, directory).Count > 0)
             throw new StoreDamagedException($"{directory} contains a store's log but no manifest");
-        var manifest = new StoreManifest { PageBytes = options.PageBytes, SegmentBytes = options.SegmentBytes };
+        var sequence = DamagedStore.FirstSequence(files, directory);
+        var manifest = new StoreManifest { PageBytes = options.PageBytes, SegmentBytes = options.SegmentBytes, Sequence = sequence };
         manifest.Save(files, directory, options.Keys);
         return manifest;
     }

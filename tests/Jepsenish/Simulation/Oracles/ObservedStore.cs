@@ -49,8 +49,8 @@ internal sealed class ObservedStore(IStateStore store, Machine machine, StateCha
         if (_groups.TryGetValue(group, out var known))
             return known;
         var state = store.Open(group);
-        // A store that replaces a damaged one numbers its checkpoints from 1. An earlier one with a higher number can come back after a power
-        // cut, if its deletion was never written. The replica then asks for its state again.
+        // A checkpoint whose deletion was never written can come back after a power cut. If no later one is intact, the replica asks for its
+        // state again.
         if (machine.HadDamagedStore && state.Applied.Index < machine.Ledger.Group(group).StartIndex)
         {
             machine.LostStates.Add(group);
