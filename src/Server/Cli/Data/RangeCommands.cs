@@ -81,6 +81,9 @@ internal static class RangeCommands
         var range = new RangeArguments(command);
         command.SetAction(async (parsed, cancellation) =>
         {
+            // An unset shell variable would widen the range.
+            if (range.FindEmptyBound(parsed) is { } empty)
+                throw CommandLineException.Usage($"{empty} is empty; give a key, or leave the option out for a range without that bound");
             if (!range.HasBounds(parsed) && !parsed.GetValue(all))
                 throw CommandLineException.Usage("the range has no bounds; give PREFIX, --from or --end, or --all to delete all keys");
             var at = parsed.GetValue(range.Endpoint)!;
@@ -159,6 +162,10 @@ internal static class RangeCommands
         public Option<string> Endpoint { get; } = NodeClient.EndpointOption();
 
         public bool HasBounds(ParseResult parsed) => (parsed.GetValue(_prefix) + parsed.GetValue(_from) + parsed.GetValue(_end)).Length > 0;
+
+        /// <summary>Returns the name of an option that is given with an empty key; null if there is none.</summary>
+        public string? FindEmptyBound(ParseResult parsed) =>
+            parsed.GetValue(_from) is "" ? _from.Name : parsed.GetValue(_end) is "" ? _end.Name : null;
 
         /// <summary>Leaves out the bounds that are not set, because nodes of earlier versions refuse these parameters.</summary>
         public string PathOf(ParseResult parsed, string segment) =>

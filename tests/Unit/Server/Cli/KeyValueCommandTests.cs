@@ -54,6 +54,22 @@ public class KeyValueCommandTests
             await CommandLineRoot.RunAsync(["kv", "del-range", "", "--endpoint", $"127.0.0.1:{node.Port}"], TextWriter.Null));
     }
 
+    [Fact]
+    public async Task A_range_with_an_empty_bound_is_not_deleted()
+    {
+        await using var node = await HttpNode.StartAsync();
+        var orders = node.Tenants.Open("orders");
+        await orders.PutAsync("k1", "a");
+        string[][] ranges = [["k", "--end", ""], ["k", "--from", ""], ["--from", "k", "--end", ""], ["--all", "--end", ""]];
+        foreach (var range in ranges)
+        {
+            Assert.Equal(ExitCode.Usage, await CommandLineRoot.RunAsync(
+                ["kv", "del-range", .. range, "--yes", "--tenant", "orders", "--endpoint", $"127.0.0.1:{node.Port}"], TextWriter.Null));
+        }
+
+        Assert.NotNull(await orders.GetAsync("k1"));
+    }
+
     [SkippableFact]
     public async Task Get_fails_if_a_hash_is_deleted_between_its_pages()
     {
