@@ -5,7 +5,7 @@ using Xunit;
 
 namespace RaftKv.Tests.Jepsenish.Newcomers;
 
-/// <summary>These tests check which applications get the precompiled assemblies of the package RaftKv, and what they gain.</summary>
+/// <summary>The package RaftKv gives its precompiled assemblies only to applications that can use them.</summary>
 [Collection(PackageUsers.Name)]
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class PrecompiledPackageTests(Packages packages)
