@@ -361,4 +361,8 @@ public enum CommandKind : byte
 
     [SinceLevel(5)]
     EndReservation = 231,
+
+    // More of restores
+    [SinceLevel(5)]
+    RestoreDates = 232,
 }

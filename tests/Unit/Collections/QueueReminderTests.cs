@@ -102,6 +102,32 @@ public sealed class QueueReminderTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Rollbacks_keep_the_order_of_plain_messages_and_dates()
+    {
+        var (queue, now) = (Open(isRemote: false).Queue("q"), _cluster.Clock.GetUtcNow());
+        await queue.EnqueueAsync("1");
+        await queue.EnqueueAsync("2", new() { DueAt = now + Hour });
+        await _cluster.Clock.AdvanceAsync(2 * Hour);
+        await queue.EnqueueAsync("3");
+        await queue.EnqueueAsync("4", new() { DueAt = now + (6 * Hour) });
+        await queue.EnqueueAsync("6", new() { DueAt = now + (12 * Hour) });
+        await queue.EnqueueAsync("cancelled", new() { DueAt = now + (5 * Hour), Id = "id" });
+        for (var round = 0; round < 2; round++)
+        {
+            using var backup = new MemoryStream();
+            await Node.BackupAsync(backup, new BackupOptions { Tenants = ["shop"] });
+            await _cluster.Clock.AdvanceAsync(8 * Hour);
+            backup.Position = 0;
+            await Node.RestoreAsync(backup, new RestoreOptions { Tenants = ["shop"], Replace = true });
+            await _cluster.Clock.AdvanceAsync(TimeSpan.FromSeconds(1));
+            await queue.EnqueueAsync(round == 0 ? "5" : "7");
+        }
+
+        Assert.True(await queue.CancelAsync("id"));
+        Assert.Equal("1234567", string.Concat(await DrainAsync(queue)));
+    }
+
+    [Fact]
     public async Task A_long_transaction_keeps_the_order_of_its_messages()
     {
         var shop = Open(isRemote: false);

@@ -200,6 +200,11 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.BeginImport] = new(into => BeginImportCommand.Encode(into, OtherGroup, 1, 1, 1_000)) { Address = ImportedPartition },
         [CommandKind.Import] = new(into => ImportCommand.Encode(into, OtherGroup, 1, 1, [])) { Address = ImportedPartition, Before = BeginImport },
         [CommandKind.Digest] = new(into => DigestCommand.Encode(into, 0, 0, 1 << 20, behind: null)),
+        [CommandKind.RestoreDates] = new(into => new RestoreDatesCommand(1, 2, 1 << 20, 1_000, 9_000, 0).Encode(into, "q:due"u8))
+        {
+            Address = ImportedPartition,
+            Before = group => ImportDates(group, 1),
+        },
         [CommandKind.Activate] = new(into => ActivateCommand.Encode(into, OtherGroup, 1, 1, [], Released()))
         {
             Address = ImportedPartition,
@@ -372,6 +377,16 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
     {
         BeginExport(group);
         group.Apply(into => ReleaseCommand.Encode(into, TransferNumber, 1 << 20));
+    }
+
+    internal static void ImportDates(CommandDriver group, int count)
+    {
+        for (var i = 0; i < count; i++)
+            group.Apply(QueueDriver.Post("mail", QueuePostCommand.DelayUntil(5_000), $"{i}".PadRight(Math.Min(count, MessageState.IdCeiling))));
+        RestoredDateTests.Import(group, ImportedPartition, 1_000);
+        group.Partition = Partition;
+        group.Apply(QueueDriver.Clear);
+        group.Partition = ImportedPartition;
     }
 
     private static void BeginImport(CommandDriver group)

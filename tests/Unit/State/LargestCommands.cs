@@ -243,6 +243,7 @@ internal static class LargestCommands
         CommandKind.ForgetChanges =>
             On(BeginExport + Keys(Most / 2), into => ForgetChangesCommand.Encode(into, FirstEntry, ulong.MaxValue, new(Name(Most)))),
         CommandKind.Import => CommandSample.All[kind] with { Encode = WithRecords(kind) },
+        CommandKind.RestoreDates => Usual(kind, group => CommandSample.ImportDates(group, MessageState.IdCeiling)),
         CommandKind.Activate => CommandSample.All[kind] with { Encode = WithRecords(kind) },
         CommandKind.FindApplicationKey => Usual(kind, Apply(into => PutCommand.Encode(into, "a"u8, new byte[LongestValue - 1_024]))),
         _ => null,

@@ -150,11 +150,13 @@ public sealed partial class QueueReceiptTests
         }
     }
 
-    [Fact]
-    public void A_restore_adds_the_messages_that_its_backup_has_taken_from_votes()
+    [Theory]
+    [InlineData(false, "cde")]
+    [InlineData(true, "ced")]
+    public void A_restore_adds_the_messages_that_its_backup_has_taken_from_votes(bool isDated, string order)
     {
         _group.Run(Clear);
-        Vote(Post("c"), ResultStatus.Ok, Post("d", id: "x"));
+        Vote(Post("c"), ResultStatus.Ok, Post("d", isDated ? QueuePostCommand.DelayUntil(_group.Time + 1) : 0, "x"));
         _group.Run(Add("e"));
         _group.MoveBySnapshot();
         using PooledBuffer released = new(), key = new(), value = new();
@@ -169,9 +171,11 @@ public sealed partial class QueueReceiptTests
         }
 
         _group.Partition++;
-        _group.Run(into => BeginImportCommand.Encode(into, BeginImportCommand.Backup, 1, 1, 0));
+        var clock = isDated ? _group.Time : 0;
+        _group.Time += isDated ? 500 : 0;
+        _group.Run(into => BeginImportCommand.Encode(into, BeginImportCommand.Backup, 1, 1, clock));
         _group.Run(into => ActivateCommand.Encode(into, BeginImportCommand.Backup, 1, 1UL << 40, [], released.Span));
         Assert.Equal((2, 0), (_group.Run(CountCommand.Encode).Number, _group.Run(Add("twin", id: "x")).Number));
-        Assert.Equal(["c", "d", "e"], TakeAfterLease());
+        Assert.Equal(order, string.Concat(TakeAfterLease()));
     }
 }

@@ -12,7 +12,7 @@ internal sealed class WallLead
 {
     public long Milliseconds { get; private set; }
 
-    private static ReadOnlySpan<byte> Key => "wall-lead"u8;
+    public static ReadOnlySpan<byte> Key => "wall-lead"u8;
 
     public void Load(IGroupState state)
     {

@@ -156,6 +156,7 @@ public static class CommandTable
         ReadHistoryCommand.Definition,
         BeginImportCommand.Definition,
         ImportCommand.Definition,
+        RestoreDatesCommand.Definition,
         ActivateCommand.Definition,
         PauseCommand.Definition,
         ReplaceCommand.Definition,

@@ -127,6 +127,9 @@ internal sealed class CutCatalogue(IReadOnlyList<GroupAtCut> groups, Func<uint, 
     private CutPartition Place(GroupAtCut group, PartitionAtCut partition)
     {
         _places[partition.Number] = group;
-        return new CutPartition(partition.Number, partition.Revision, group.LogTime, partition.Keys, partition.Bytes, partition.Guards);
+        return new CutPartition(partition.Number, partition.Revision, group.LogTime, partition.Keys, partition.Bytes, partition.Guards)
+        {
+            WallLead = group.WallLead,
+        };
     }
 }

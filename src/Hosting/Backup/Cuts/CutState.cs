@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Cuts;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
@@ -54,22 +55,33 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
             var (logTime, transactions, hasMore, partitions) = DescribeCutCommand.ReadResult(answer.Result);
             found.AddRange(partitions);
             if (!hasMore)
-                return new GroupAtCut(group, await ReadLevelAsync(group, cancellationToken).ConfigureAwait(false), logTime, transactions > 0, found);
+            {
+                var level = await ReadLevelAsync(group, cancellationToken).ConfigureAwait(false);
+                var lead = level < FeatureLevel.Of(CommandKind.SetWallLead) ? null
+                    : await ReadSystemRecordAsync(group, SetWallLeadCommand.RecordKey.ToArray(), cancellationToken).ConfigureAwait(false);
+                return new GroupAtCut(group, level, logTime, transactions > 0, found)
+                {
+                    WallLead = lead is { Length: sizeof(long) } ? BinaryPrimitives.ReadInt64LittleEndian(lead) : 0,
+                };
+            }
+
             from = found[^1].Number + 1;
         }
     }
 
     /// <summary>Returns the feature level of a group at the cut. Every program that makes cuts can answer this read.</summary>
-    private async Task<int> ReadLevelAsync(uint group, CancellationToken cancellationToken)
+    private async Task<int> ReadLevelAsync(uint group, CancellationToken cancellationToken) =>
+        await ReadSystemRecordAsync(group, FeatureLevel.RecordKey.ToArray(), cancellationToken).ConfigureAwait(false) is { Length: sizeof(int) } level
+            ? BinaryPrimitives.ReadInt32LittleEndian(level)
+            : throw new CutException($"Group {group} has not sent its feature level.");
+
+    private async Task<byte[]?> ReadSystemRecordAsync(uint group, byte[] key, CancellationToken cancellationToken)
     {
         using var buffer = new PooledBuffer();
         // The record is the first one behind a prefix of its key.
-        var page = await ReadAsync(group, Keyspace.System, FeatureLevel.RecordKey[..^1].ToArray(), since: 0, maxBytes: 1, buffer, cancellationToken)
-            .ConfigureAwait(false);
+        var page = await ReadAsync(group, Keyspace.System, key[..^1], since: 0, maxBytes: 1, buffer, cancellationToken).ConfigureAwait(false);
         var record = new TransferredRecords(page.Records);
-        return record.MoveNext() && record.Key.SequenceEqual(FeatureLevel.RecordKey) && record.Value.Length == sizeof(int)
-            ? BinaryPrimitives.ReadInt32LittleEndian(record.Value)
-            : throw new CutException($"Group {group} has not sent its feature level.");
+        return record.MoveNext() && record.Key.SequenceEqual(key) ? record.Value.ToArray() : null;
     }
 
     /// <summary>
@@ -164,7 +176,11 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
 }
 
 /// <summary>A group at a cut: its feature level, its log time, whether any transaction was under way, and its partitions.</summary>
-internal sealed record GroupAtCut(uint Number, int Level, long LogTime, bool HasTransactions, IReadOnlyList<PartitionAtCut> Partitions);
+internal sealed record GroupAtCut(uint Number, int Level, long LogTime, bool HasTransactions, IReadOnlyList<PartitionAtCut> Partitions)
+{
+    /// <inheritdoc cref="CutPartition.WallLead"/>
+    public long WallLead { get; init; }
+}
 
 /// <summary>A page of records of a cut. It is empty if the changes since the earlier cut are not known.</summary>
 internal sealed record CutRecords(GroupAnswer Answer, bool HasMore, bool AreChangesUnknown)

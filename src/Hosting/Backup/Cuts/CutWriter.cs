@@ -165,7 +165,7 @@ internal sealed class CutWriter(IClusterCut cut, TimeProvider clock)
         [
             .. tenant.Partitions.Select(p => new BackupPartition
             {
-                Number = p.Number, Revision = p.Revision, LogTime = p.LogTime, Keys = digests[p.Number]?.Keys ?? 0,
+                Number = p.Number, Revision = p.Revision, LogTime = p.LogTime, WallLead = p.WallLead, Keys = digests[p.Number]?.Keys ?? 0,
                 Elements = digests[p.Number]?.Elements ?? 0, IsLost = p.LostGroup != 0,
                 Digest = digests[p.Number]?.Sum.ToString("x16", CultureInfo.InvariantCulture), Guards = p.Guards.Length == 0 ? null : p.Guards,
             }),

@@ -88,6 +88,9 @@ internal sealed record CutTenant(string Name, TenantRecord? Record, IReadOnlyLis
 /// <param name="Guards">Guards, in the format of <c>PartitionGuards</c>.</param>
 internal sealed record CutPartition(uint Number, ulong Revision, long LogTime, long Keys, long Bytes, byte[] Guards)
 {
+    /// <summary>Milliseconds by which the group's date is ahead of its log time.</summary>
+    public long WallLead { get; init; }
+
     /// <summary>The group of the partition if that is given up, so that the cut has no records of it; otherwise 0.</summary>
     public uint LostGroup { get; init; }
 }

@@ -135,6 +135,9 @@ internal sealed record BackupPartition : CatalogueObject
     /// <summary>The partition's log time. Expiry times of its records refer to it.</summary>
     public long LogTime { get; init; }
 
+    /// <summary>Milliseconds by which the group's date is ahead of its log time.</summary>
+    public long WallLead { get; init; }
+
     /// <summary>
     /// Number of keys that a restore of this moment has. It comes from the indexes of the cluster, and not from the records of the backup.
     /// </summary>

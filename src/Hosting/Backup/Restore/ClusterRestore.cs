@@ -109,7 +109,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
                     Revision = target.Replaced is null ? null : revision,
                 })));
             await LoadAsync(backup, loads, options, reporter, renewal.Token).ConfigureAwait(false);
-            var last = await ActivateAsync(loads, backup.Header.Time, reporter, renewal.Token).ConfigureAwait(false);
+            var last = await ActivateAsync(loads, backup.Header, options, reporter, renewal.Token).ConfigureAwait(false);
             // A renewal would delay the commit.
             await renewal.StopAsync().ConfigureAwait(false);
             isCommitting = true;
@@ -241,7 +241,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
             if (latest is not null && latest != source.Load)
                 await latest.SendAsync(cancellationToken).ConfigureAwait(false);
             (latest, partition) = (source.Load, backup.Partition);
-            await latest.AddAsync(backup.Records, source.Partition.LogTime, cancellationToken).ConfigureAwait(false);
+            await latest.AddAsync(backup.Records, source.Partition, cancellationToken).ConfigureAwait(false);
             Report(RestoreStep.Loading);
             read += backup.Records.Length;
             var due = TimeSpan.FromSeconds(options.MaxBytesPerSecond == 0 ? 0 : read / (double)options.MaxBytesPerSecond);
@@ -279,15 +279,24 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
 
     /// <summary>Activates all partitions but the default one. Returns the revision above which the new tenants begin.</summary>
     private async Task<ulong> ActivateAsync(
-        List<TenantLoad> loads, DateTimeOffset taken, RestoreReporter reporter, CancellationToken cancellationToken)
+        List<TenantLoad> loads, BackupHeader backup, RestoreOptions options, RestoreReporter reporter, CancellationToken cancellationToken)
     {
         var last = await FindLastRevisionAsync(reporter, cancellationToken).ConfigureAwait(false);
         // The lost cluster can itself have been restored or recovered since the backup, which has added the same margin. The backup's age
         // and the date put this restore above that one.
         var now = Clock.GetUtcNow().ToUnixTimeMilliseconds();
-        var aged = loads.SelectMany(load => load.Source.Partitions).Max(p => p.Revision) + Partition.RevisionAt(now - taken.ToUnixTimeMilliseconds());
+        var aged = loads.SelectMany(load => load.Source.Partitions).Max(p => p.Revision)
+            + Partition.RevisionAt(now - backup.Time.ToUnixTimeMilliseconds());
         last = Math.Max(last + RevisionMargin, Math.Max(aged, Partition.RevisionAt(now)) + TenantPartitions.MarginAfterLoss);
         last = Math.Max(last, loads.SelectMany(load => load.Imports).Max(import => import.Revision) ?? 0);
+        if (backup.Needs >= FeatureLevel.Of(CommandKind.RestoreDates))
+        {
+            await ForEachAsync(
+                loads.SelectMany(load => load.Imports),
+                import => import.RestoreDatesAsync(last, cancellationToken),
+                options.SharesTime ? 1 : PartitionsAtATime).ConfigureAwait(false);
+        }
+
         var parts = loads.Where(load => !load.Target.IsDefault).SelectMany(load => load.Imports.Select((import, i) => (load, import, i)));
         await ForEachAsync(
             parts, part => part.import.ActivateAsync(last, part.load.QuotaOf(part.i), part.load.Guards[part.i], cancellationToken))

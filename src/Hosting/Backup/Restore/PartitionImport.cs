@@ -11,7 +11,7 @@ namespace RaftKv.Hosting.Backup;
 
 /// <summary>
 /// Fills one partition with records of a backup, like a move whose sender is a file. The calls follow each other: begin, records, verify,
-/// activate. Not thread-safe.
+/// convert dates, activate. Not thread-safe.
 /// </summary>
 /// <param name="requests">Sends the commands.</param>
 /// <param name="route">The new partition.</param>
@@ -30,6 +30,9 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
 
     // Number and digest of the sent records, by their time to live in steps; -1 if they have no expiry.
     private readonly Dictionary<long, (long Count, ContentDigest Digest)> _sent = [];
+
+    // Keys of the queues that may have dates, each with the date of its group at the backup.
+    private readonly List<(byte[] Key, long Date)> _queues = [];
     private PooledBuffer _records = new();
     private Task _send = Task.CompletedTask;
     private ulong _part;
@@ -70,9 +73,11 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
         into => BeginImportCommand.Encode(into, BeginImportCommand.Backup, number, number, clock),
         cancellationToken);
 
-    /// <summary>Adds a record. <paramref name="logTime"/> is the log time of its partition in the backup.</summary>
-    public void Add(in TransferredRecords record, long logTime)
+    /// <summary>Adds a record, with the log time and the wall lead of its partition in the backup.</summary>
+    public void Add(in TransferredRecords record, long logTime, long wallLead)
     {
+        if (RestoreDatesCommand.MayHaveDates(record))
+            _queues.Add((record.Key.ToArray(), logTime + wallLead));
         var header = record.Header with { Revision = Revision ?? record.Header.Revision };
         // The partitions of a backup have their own clocks, which differ a little.
         if (header.IsExpiring)
@@ -135,6 +140,22 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
             if (elapsed() / LifeStep < lastShort)
                 throw new RestoreException(
                     $"Partition {route.Partition} in group {route.Group} has {found.Count} records that differ from the {count} of the backup.");
+        }
+    }
+
+    /// <summary>Gives the messages whose dates have passed their places in their queues. The digest no longer matches afterwards.</summary>
+    public async Task RestoreDatesAsync(ulong lastRevision, CancellationToken cancellationToken)
+    {
+        foreach (var (key, date) in _queues)
+        {
+            for (var page = 0U; ; page++)
+            {
+                var command = new RestoreDatesCommand(number, ++_part, lastRevision, clock, date, page);
+                var answer = await requests.SendBulkAsync(route, OperationKind.Write, into => command.Encode(into, key), cancellationToken)
+                    .ConfigureAwait(false);
+                if (answer.Result.Number == 0)
+                    break;
+            }
         }
     }
 

@@ -57,9 +57,9 @@ internal sealed class TenantLoad : IDisposable
     /// <summary>
     /// Adds records of a partition in the backup, in the format of <see cref="TransferredRecords"/>. A partition with enough for an entry sends them.
     /// </summary>
-    public async Task AddAsync(ReadOnlyMemory<byte> records, long logTime, CancellationToken cancellationToken)
+    public async Task AddAsync(ReadOnlyMemory<byte> records, BackupPartition source, CancellationToken cancellationToken)
     {
-        while (AddUntilFull(ref records, logTime) is { } full)
+        while (AddUntilFull(ref records, source) is { } full)
             await full.SendAsync(cancellationToken).ConfigureAwait(false);
     }
 
@@ -80,18 +80,18 @@ internal sealed class TenantLoad : IDisposable
     }
 
     /// <summary>Takes records until a partition has enough for an entry, and returns that partition; null when no record is left.</summary>
-    private PartitionImport? AddUntilFull(ref ReadOnlyMemory<byte> records, long logTime)
+    private PartitionImport? AddUntilFull(ref ReadOnlyMemory<byte> records, BackupPartition source)
     {
         for (var read = new TransferredRecords(records.Span); read.MoveNext();)
         {
             records = records[read.Encoded.Length..];
             if (Route(read) is not { } import)
             {
-                _dropped.Add(read, logTime);
+                _dropped.Add(read, source.LogTime);
                 continue;
             }
 
-            import.Add(read, logTime);
+            import.Add(read, source.LogTime, source.WallLead);
             if (import.WaitingBytes >= _partBytes || import.WaitingKeys == ImportCommand.PartKeys)
                 return import;
         }

@@ -16,6 +16,9 @@ public static class SetWallLeadCommand
         CommandTraits.NeedsNoSpace | CommandTraits.IgnoresTransactions | CommandTraits.KeepsData | CommandTraits.RunsAtOnce,
         TryApply);
 
+    /// <summary>Key of the group's own record that has the lead (8 bytes).</summary>
+    public static ReadOnlySpan<byte> RecordKey => WallLead.Key;
+
     public static void Encode(PooledBuffer into, long milliseconds)
     {
         into.WriteEnvelope(CommandKind.SetWallLead);

@@ -31,5 +31,6 @@ internal readonly struct DatedMessages(CommandContext context, QueueElements ele
 
     /// <summary>Counts the stored messages before a time of the queue, and those at that time with a lower number.</summary>
     public long CountBelow(double time, ReadOnlySpan<byte> number) => IsDate(time + Offset)
-        ? elements.Reader.CountBelow(QueueNames.PlaceOf(time + Offset, number)) - elements.Reader.CountBelow(QueueNames.PlaceOf(Base, [])) : 0;
+        ? elements.Reader.CountBelow(QueueNames.PlaceOf(Math.Ceiling(time) + Offset, double.IsInteger(time) ? number : []))
+            - elements.Reader.CountBelow(QueueNames.PlaceOf(Base, [])) : 0;
 }

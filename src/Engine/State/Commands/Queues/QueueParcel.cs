@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
@@ -14,6 +15,8 @@ namespace RaftKv.Engine.State.Commands.Queues;
 /// <remarks>Invariant: no quota, guard, ceiling or other transaction refuses a committed parcel (<c>QueueReceiptTests</c>).</remarks>
 internal static class QueueParcel
 {
+    private const int DelayOffset = 3 * sizeof(long);
+
     /// <summary>The vote's form of <see cref="WorkQueue.Add"/>, with its result.</summary>
     public static bool? Stage(CommandContext context, QueuePostCommand post)
     {
@@ -88,6 +91,9 @@ internal static class QueueParcel
                 || !new ByteReader(post.Keys).TryReadBytes(out var due) || !key.AsSpan().SequenceEqual(UsedQueue.ParcelKeyOf(due, place.Sequence)))
                 continue;
             context.Keys.RemoveStored(key);
+            // A past date would overtake the restored messages. The shortest delay keeps the message out of the log, where it has no place.
+            if (place.Delay >= DatedMessages.Base && place.Delay <= QueuePostCommand.DelayUntil(context.Time + context.WallLead.Milliseconds))
+                BinaryPrimitives.WriteInt64LittleEndian(parcel.WritableSpan[DelayOffset..], 1);
             body.Clear();
             body.WriteBytes(post.Keys);
             body.WriteBytes(parcel.Span);
