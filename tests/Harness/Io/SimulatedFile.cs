@@ -16,6 +16,7 @@ internal sealed class SimulatedFile(SimulatedFileSystem files, SimulatedInode in
         {
             files.CheckPower();
             inode.CheckReadable(offset, offset + buffer.Length);
+            files.ReadBytes += buffer.Length;
             return inode.Read(offset, buffer);
         }
     }

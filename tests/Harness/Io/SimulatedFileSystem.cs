@@ -54,6 +54,9 @@ public sealed class SimulatedFileSystem : IFileSystem
     /// <summary>Number of syncs.</summary>
     public long Syncs { get; private set; }
 
+    /// <summary>Number of bytes that reads have asked for.</summary>
+    public long ReadBytes { get; internal set; }
+
     /// <summary>Capacity for all files. Beyond it, writes throw <see cref="DiskFullException"/>.</summary>
     public long Capacity { get; set; } = long.MaxValue;
 

@@ -241,7 +241,6 @@ public sealed class FullStoreTests : IDisposable
         Assert.InRange(_store.Store.DiskBytes, 0, before / 10);
     }
 
-    /// <summary>A scan allocates memory for each page that it reads.</summary>
     [Fact]
     public void Pages_without_live_records_are_freed_without_a_read()
     {
@@ -251,9 +250,9 @@ public sealed class FullStoreTests : IDisposable
         _store.Checkpoint();
         var length = _store.Store.LogBytes;
         Clear();
-        var before = GC.GetAllocatedBytesForCurrentThread();
+        var before = _store.Disk.ReadBytes;
         Tend(100);
-        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, length / 2);
+        Assert.InRange(_store.Disk.ReadBytes - before, 0, length / 2);
         Assert.InRange(_store.Store.LogBytes, 0, length / 10);
     }
 
