@@ -99,6 +99,9 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+          # The variables for the archive's object store.
+          envFrom:
+            - secretRef: { name: raftkv-archive, optional: true }
           args:
             - serve
             - --id=$(POD_NAME)
@@ -110,6 +113,8 @@ spec:
             # After SIGTERM the node reports that it is not ready, gives its leaderships away and serves on for this time.
             # It does the same before it is removed.
             - --drain=10s
+            # The cluster makes no backups without this flag. docs/guide/install.md has the steps.
+            # - --archive=s3://BUCKET/PREFIX
           ports:
             - { name: peers, containerPort: 7001 }
             - { name: resp, containerPort: 6379 }
