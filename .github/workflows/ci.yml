@@ -67,6 +67,12 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 22
+      # The gate installs MinIO and actionlint with micromamba, and Azurite with npm.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+          generate-run-shell: false
       - if: github.event_name == 'push' || github.event_name == 'pull_request'
         run: .ci/run
       - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -1,4 +1,5 @@
 using Azure;
+using Azure.Storage;
 using Azure.Storage.Blobs;
 using Azure.Storage.Blobs.Models;
 using Azure.Storage.Blobs.Specialized;
@@ -13,6 +14,9 @@ internal sealed class AzureObjectClient(BlobServiceClient client) : IObjectClien
     private const int PageSize = 1_000;
 
     private static BlobRequestConditions IfFree => new() { IfNoneMatch = ETag.All };
+
+    /// <summary>Makes the store refuse bytes that were damaged on the way. Azure's signature does not cover a request's body.</summary>
+    private static UploadTransferValidationOptions Checksum => new() { ChecksumAlgorithm = StorageChecksumAlgorithm.MD5 };
 
     public async Task<(IReadOnlyList<ListedFile> Files, string? Next)> ListAsync(
         string bucket, string prefix, string? page, CancellationToken cancellationToken)
@@ -34,7 +38,7 @@ internal sealed class AzureObjectClient(BlobServiceClient client) : IObjectClien
     }
 
     public Task PutAsync(string bucket, string key, Stream content, CancellationToken cancellationToken) =>
-        BlobOf(bucket, key).UploadAsync(content, new BlobUploadOptions { Conditions = IfFree }, cancellationToken);
+        BlobOf(bucket, key).UploadAsync(content, new BlobUploadOptions { Conditions = IfFree, TransferValidation = Checksum }, cancellationToken);
 
     /// <summary>Azure has no id for an upload. Random ids of blocks keep two writers of one name apart.</summary>
     public Task<string> BeginUploadAsync(string bucket, string key, CancellationToken cancellationToken) => Task.FromResult("");
@@ -43,7 +47,8 @@ internal sealed class AzureObjectClient(BlobServiceClient client) : IObjectClien
     {
         // 32 hexadecimal digits are valid Base64.
         var block = Guid.NewGuid().ToString("N");
-        await BlobOf(upload.Bucket, upload.Key).StageBlockAsync(block, content, options: null, cancellationToken).ConfigureAwait(false);
+        var options = new BlockBlobStageBlockOptions { TransferValidation = Checksum };
+        await BlobOf(upload.Bucket, upload.Key).StageBlockAsync(block, content, options, cancellationToken).ConfigureAwait(false);
         return block;
     }
 

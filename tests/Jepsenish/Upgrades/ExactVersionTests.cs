@@ -24,6 +24,7 @@ public sealed class ExactVersionTests : IDisposable
     [Theory]
     [InlineData("src/Package", Faster)]
     [InlineData("src/AspNetCore", "RaftKv.Redis")]
+    [InlineData("src/Backup/Azure", "RaftKv")]
     [InlineData("src/Backup/S3", "RaftKv")]
     [InlineData("src/Caching", "RaftKv")]
     [InlineData("src/Redis", "RaftKv")]

@@ -16,6 +16,7 @@ using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
 using LineLogger = RaftKv.Tests.Unit.Transport.LineLogger;
+using MemoryObjects = RaftKv.Tests.Harness.Backup.MemoryObjects;
 using NodeWaits = RaftKv.Tests.Unit.Hosting.NodeWaits;
 using SmallNode = RaftKv.Tests.Unit.Hosting.SmallNode;
 
@@ -90,6 +91,24 @@ public sealed class InitialRestoreTests : IAsyncLifetime
         options.RestoreFrom = Backups;
         await using var node = await RaftKvNode.StartAsync(options);
         Assert.Equal("early", await ReadAsync(node));
+    }
+
+    [Fact]
+    public async Task A_store_that_is_away_fails_the_start_only_until_the_cluster_is_restored()
+    {
+        var (options, isAway) = (SmallNode.Options(_home), true);
+        var objects = new MemoryObjects { BeforeRequest = (_, _) => isAway ? throw MemoryObjects.Refusal(503, "SlowDown") : Task.CompletedTask };
+        foreach (var file in Directory.GetFiles(Backups))
+            objects.Objects[Path.GetFileName(file)] = await File.ReadAllBytesAsync(file);
+        (options.RestoreFrom, options.ArchiveDirectory, options.BackupStores) = ("s3://b", "s3://b", [objects.Store]);
+        options.RequestTimeout = TimeSpan.FromMinutes(1);
+        Assert.Matches("503 SlowDown", (await Assert.ThrowsAsync<RaftKvStartException>(() => RaftKvNode.StartAsync(options))).Message);
+        isAway = false;
+        await using (var restored = await RaftKvNode.StartAsync(options))
+            Assert.Equal("late", await ReadAsync(restored));
+        isAway = true;
+        await using var node = await RaftKvNode.StartAsync(options);
+        Assert.Equal("late", await ReadAsync(node));
     }
 
     [Theory]

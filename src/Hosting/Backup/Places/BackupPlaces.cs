@@ -7,7 +7,7 @@ namespace RaftKv.Hosting.Backup;
 /// <summary>Opens the place that a path or a URL names. A wrong URL, or one without a store, is an <see cref="ArgumentException"/>.</summary>
 internal sealed class BackupPlaces(IFileSystem files, params IEnumerable<BackupStore> stores)
 {
-    /// <summary>Ending of the names of backups. A URL with it names a single file.</summary>
+    /// <summary>Ending of the names of backups. A URL with it can name a single file.</summary>
     public const string Extension = ".raftkv";
 
     /// <summary>Counts the buffers for object stores; null outside of a node.</summary>

@@ -14,8 +14,8 @@ internal sealed class BucketPlace(StoreRequests requests, BackupUrl url) : IBack
 
     public string Location { get; } = url.ToString();
 
-    /// <summary>True if the URL is a single object, which is only read.</summary>
-    public bool IsFile { get; init; }
+    /// <summary>True if the URL is a single object, which is only read. A listing that finds no such object takes the URL for a prefix.</summary>
+    public bool IsFile { get; set; }
 
     /// <summary>Counts the buffers; null outside of a node.</summary>
     public MemoryBudget? Memory { get; init; }
@@ -44,7 +44,10 @@ internal sealed class BucketPlace(StoreRequests requests, BackupUrl url) : IBack
             }, cancellationToken).ConfigureAwait(false);
         }
         while (!string.IsNullOrEmpty(next));
-        return [.. files.OrderBy(f => f.Name, StringComparer.Ordinal)];
+        if (!IsFile || files.Count > 0)
+            return [.. files.OrderBy(f => f.Name, StringComparer.Ordinal)];
+        IsFile = false;
+        return await ListAsync(cancellationToken).ConfigureAwait(false);
     }
 
     public Stream OpenRead(ListedFile file, int sharers = 1) => new RangeStream(
@@ -57,7 +60,7 @@ internal sealed class BucketPlace(StoreRequests requests, BackupUrl url) : IBack
         try
         {
             await write(stream).ConfigureAwait(false);
-            await stream.CompleteAsync().ConfigureAwait(false);
+            await CompleteAsync(stream, name, cancellationToken).ConfigureAwait(false);
             IsFull = false;
             return stream.Length;
         }
@@ -86,6 +89,25 @@ internal sealed class BucketPlace(StoreRequests requests, BackupUrl url) : IBack
     }
 
     private BackupUrl UrlOf(string name) => IsFile ? url : url with { Key = url.Key.Length == 0 ? name : $"{url.Key}/{name}" };
+
+    private async Task CompleteAsync(UploadStream stream, string name, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await stream.CompleteAsync().ConfigureAwait(false);
+        }
+        catch (NameTakenException)
+        {
+            // An SDK repeats a request whose answer was lost. The store then refuses it because of this upload's own object.
+            var found = await new BucketPlace(requests, UrlOf(name)) { IsFile = true }.ListAsync(cancellationToken).ConfigureAwait(false);
+            if (found is not [{ Length: > 0 } file] || file.Length != stream.Length)
+                throw;
+            var tail = new byte[stream.Tail.Length];
+            await ReadAsync(UrlOf(name), stream.Length - tail.Length, tail, cancellationToken).ConfigureAwait(false);
+            if (!stream.Tail.SequenceEqual(tail))
+                throw;
+        }
+    }
 
     private async Task ReadAsync(BackupUrl file, long offset, Memory<byte> into, CancellationToken cancellationToken)
     {

@@ -15,6 +15,8 @@ internal sealed class StoreRequests(BackupStore store, TimeProvider clock)
     private const int MinBytesPerSecond = 128 << 10;
     private const int MaxCodeLength = 64;
 
+    public TimeProvider Clock => clock;
+
     /// <summary>Sends a request for a URL that moves some bytes.</summary>
     /// <exception cref="IOException">The request has failed; see <see cref="IBackupPlace"/> for the types.</exception>
     public async Task SendAsync(string url, long bytes, Func<IObjectClient, CancellationToken, Task> send, CancellationToken cancellationToken)

@@ -16,10 +16,17 @@ internal sealed class UploadStream(
     /// <summary>Length up to which the first buffer grows in steps. Most increments are shorter.</summary>
     private const int SmallBytes = 256 << 10;
 
+    /// <summary>Length of the end that identifies a backup. Its last checksum or seal depends on the backup's random id.</summary>
+    private const int TailBytes = 64;
+
+    /// <summary>Rate and longest pause of a writer that is slowed down.</summary>
+    private const double SlowBytesPerSecond = 64 << 10, MaxPauseSeconds = 20;
+
     /// <summary>Time for discarding the parts of a failed upload. A node that stops waits for it.</summary>
     private static readonly TimeSpan AbortTime = TimeSpan.FromSeconds(2);
 
     private readonly CancellationTokenSource _ended = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+    private readonly byte[] _tail = new byte[TailBytes];
     private Stream _filled = new MemoryStream(), _sent = new MemoryStream();
     private Task _sending = Task.CompletedTask;
     private ObjectUpload? _upload;
@@ -30,8 +37,14 @@ internal sealed class UploadStream(
 
     public override long Length => Offset;
 
+    /// <summary>The last bytes that were written.</summary>
+    public ReadOnlySpan<byte> Tail => _tail.AsSpan(TailBytes - (int)Math.Min(TailBytes, Length));
+
     public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
     {
+        var last = Math.Min(TailBytes, buffer.Length);
+        _tail.AsSpan(last).CopyTo(_tail);
+        buffer.Span[^last..].CopyTo(_tail.AsSpan(TailBytes - last));
         while (!buffer.IsEmpty)
         {
             if (_filled.Length == parts.BytesOf(_part))
@@ -47,6 +60,8 @@ internal sealed class UploadStream(
             await _filled.WriteAsync(buffer[..count], cancellationToken).ConfigureAwait(false);
             buffer = buffer[count..];
             Offset += count;
+            if (_part >= parts.ShortCount && _filled.Length > parts.BytesOf(_part) / 4 * 3)
+                await SlowDownAsync(count, cancellationToken).ConfigureAwait(false);
         }
     }
 
@@ -84,6 +99,13 @@ internal sealed class UploadStream(
         await _sent.DisposeAsync().ConfigureAwait(false);
         await _filled.DisposeAsync().ConfigureAwait(false);
         await base.DisposeAsync().ConfigureAwait(false);
+    }
+
+    /// <summary>Spreads the wait for a long part over many writes. The cluster ends a backup whose data is not read for a minute or two.</summary>
+    private async Task SlowDownAsync(int written, CancellationToken cancellationToken)
+    {
+        var pause = TimeSpan.FromSeconds(Math.Min(MaxPauseSeconds, written / SlowBytesPerSecond));
+        await _sending.WaitAsync(pause, requests.Clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     private async Task BeginNextPartAsync(CancellationToken cancellationToken)

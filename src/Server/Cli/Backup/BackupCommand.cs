@@ -52,7 +52,9 @@ internal static class BackupCommand
     private static async Task<int> RunAsync(string directory, string endpoint, string path, bool isJson)
     {
         using var signals = new TerminationSignals();
-        var remains = directory == StandardOutput ? "the output is incomplete" : "no file was written";
+        // A store can have created the object although its answer is missing.
+        var remains = directory == StandardOutput ? "the output is incomplete"
+            : BackupUrl.IsUrl(directory) ? "no incomplete file was left" : "no file was written";
         var began = Stopwatch.GetTimestamp();
         try
         {

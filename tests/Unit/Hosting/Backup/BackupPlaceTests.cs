@@ -40,6 +40,9 @@ public sealed class BackupPlaceTests(ObjectServers servers) : IClassFixture<Obje
             }, default));
             Assert.Equal(length, await CreateAsync(place, "f", content));
             await Assert.ThrowsAsync<NameTakenException>(() => CreateAsync(place, "f", read));
+            // An SDK repeats a request whose answer was lost.
+            if (scheme is not null)
+                Assert.Equal(length, await CreateAsync(place, "f", content));
             var file = Assert.Single(await place.ListAsync(default));
             await ReadAsync();
             Assert.True(content.AsSpan().SequenceEqual(read));
@@ -132,6 +135,22 @@ public sealed class BackupPlaceTests(ObjectServers servers) : IClassFixture<Obje
         }
     }
 
+    [SkippableTheory]
+    [InlineData(ObjectServer.S3)]
+    [InlineData(ObjectServer.Azure)]
+    public async Task A_store_refuses_bytes_that_change_after_their_checksum(string scheme)
+    {
+        var client = (await servers.GetAsync(scheme)).Store.Client;
+        var upload = new ObjectUpload(ObjectServer.Bucket, "changed", await client.BeginUploadAsync(ObjectServer.Bucket, "changed", default), []);
+        await using ChangingStream whole = new(new byte[100]), part = new(new byte[100]);
+        Exception[] failures =
+        [
+            await Assert.ThrowsAnyAsync<Exception>(() => client.PutAsync(upload.Bucket, upload.Key, whole, default)),
+            await Assert.ThrowsAnyAsync<Exception>(() => client.PutPartAsync(upload, part, default)),
+        ];
+        Assert.All(failures, failure => Assert.Equal(400, client.FindRefusal(failure)?.Status));
+    }
+
     [Fact]
     public async Task A_store_that_hangs_in_an_upload_delays_no_write()
     {
@@ -155,5 +174,20 @@ public sealed class BackupPlaceTests(ObjectServers servers) : IClassFixture<Obje
     {
         var server = await servers.GetAsync(scheme);
         return new BackupPlaces(new PhysicalFileSystem(), server.Store).ForBackup(server.UrlOf(prefix));
+    }
+
+    /// <summary>Changes its first byte at each read.</summary>
+    private sealed class ChangingStream : MemoryStream
+    {
+        private readonly byte[] _content;
+
+        public ChangingStream(byte[] content)
+            : base(content) => _content = content;
+
+        public override int Read(byte[] buffer, int offset, int count)
+        {
+            _content[0]++;
+            return base.Read(buffer, offset, count);
+        }
     }
 }

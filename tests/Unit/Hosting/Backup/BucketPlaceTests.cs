@@ -83,6 +83,48 @@ public sealed class BucketPlaceTests
         }
     }
 
+    [Theory]
+    [InlineData(30)]
+    [InlineData(2_001)]
+    public async Task An_upload_whose_last_request_was_repeated_accepts_only_its_own_object(int length)
+    {
+        var content = _objects.Objects["p/file"] = new byte[length];
+        new Random(length).NextBytes(content);
+        Assert.Equal(length, await _place.CreateAsync("file", async stream =>
+        {
+            foreach (var piece in content.Chunk(7))
+                await stream.WriteAsync(piece);
+        }, default));
+        byte[][] others = [content[..^1], [.. content, 0], [.. content[..^2], (byte)~content[^2], content[^1]]];
+        foreach (var other in others)
+            await Assert.ThrowsAsync<NameTakenException>(() => CreateAsync(_place, other));
+    }
+
+    [Fact]
+    public async Task A_writer_waits_for_a_long_part_in_short_pauses()
+    {
+        const int Piece = 64 << 10;
+        var (clock, sent) = (new PauseCounter(), new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
+        _objects.BeforeRequest = (_, token) => sent.Task.WaitAsync(token);
+        await Open(new(8 * Piece, 1), clock).CreateAsync("file", async stream =>
+        {
+            for (var i = 0; i < 8 + 16; i++)
+                await stream.WriteAsync(new byte[Piece]);
+            sent.SetResult();
+        }, default);
+        Assert.Equal(4, clock.Pauses);
+    }
+
+    [Fact]
+    public async Task A_prefix_that_ends_like_a_file_gives_its_backups_back()
+    {
+        const string Url = "s3://b/today.raftkv";
+        var place = new BackupPlaces(new PhysicalFileSystem(), _objects.Store).ForBackup(Url);
+        var backup = await new ClusterBackup(new MemoryCuts(_clock), 1, null, _clock).CreateFileAsync(place, new(), default, default);
+        foreach (var location in new[] { Url, backup.File! })
+            Assert.Equal(backup.File, Assert.Single((await BackupVerification.RunAsync(_objects.Store, location)).RestorePoints).File);
+    }
+
     [Fact]
     public async Task A_read_that_breaks_off_is_repeated()
     {
@@ -149,5 +191,19 @@ public sealed class BucketPlaceTests
     {
         for (var i = 0; i < count; i++)
             await new ClusterBackup(new MemoryCuts(_clock), 1, null, _clock).CreateFileAsync(_place, new(), default, default);
+    }
+
+    /// <summary>Counts timers of one second, and fires them at once. Other timers never fire.</summary>
+    private sealed class PauseCounter : TimeProvider
+    {
+        public int Pauses { get; private set; }
+
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
+        {
+            if (dueTime != TimeSpan.FromSeconds(1))
+                return base.CreateTimer(callback, state, Timeout.InfiniteTimeSpan, period);
+            Pauses++;
+            return base.CreateTimer(callback, state, TimeSpan.Zero, period);
+        }
     }
 }
