@@ -115,8 +115,9 @@ internal sealed class NodeMetrics : IDisposable
     /// <param name="own">Returns age in seconds, length in bytes and failures of the node's archive; null without one.</param>
     public void ObserveBackups(Func<BackupDescription?> cluster, Func<(long Age, long Bytes, long Failures)?> own)
     {
+        // A node that cannot read its archive counts from its own start, so a restart would end the alert.
         Observe("raftkv.backup.age", "s", "Time since the newest restore point of the node's archive, or of the cluster's if the node has none.",
-            () => ValueOf(own()?.Age ?? cluster()?.ArchiveAgeSeconds));
+            () => ValueOf(new[] { own()?.Age, cluster()?.ArchiveAgeSeconds }.Max()));
         Observe("raftkv.backup.newest.age", "s", "Time since the cluster's newest restore point, in an archive or outside.",
             () => ValueOf(cluster()?.AgeSeconds));
         Observe("raftkv.backup.bytes", "By", "Length of the backups in the node's archive.", () => ValueOf(own()?.Bytes));

@@ -71,7 +71,7 @@ public static class RaftKvHealthChecksBuilderExtensions
 
     /// <summary>
     /// Adds the health check <c>raftkv-backups</c>, which is degraded while the cluster has no recent restore point, or its archive has a problem.
-    /// It needs a node, with or without an archive of its own.
+    /// It needs a node, with or without an archive of its own. It is always degraded in a client without data.
     /// </summary>
     /// <remarks>Use it for alerts. Keep it out of readiness probes, because it is degraded in all instances at once.</remarks>
     /// <param name="builder">Result of <c>services.AddHealthChecks()</c>.</param>
@@ -87,8 +87,7 @@ public static class RaftKvHealthChecksBuilderExtensions
             throw new ArgumentOutOfRangeException(nameof(maxAge), maxAge, "The maximum age of a restore point must be positive.");
         return builder.Add(new HealthCheckRegistration(
             "raftkv-backups",
-            provider => provider.GetService<RaftKvNode>() is null && provider.GetService<RaftKvClient>() is { } client
-                ? new ClientHealthCheck(client, []) : new BackupsHealthCheck(provider.GetRequiredService<RaftKvNode>(), maxAge),
+            provider => new BackupsHealthCheck(provider.GetService<RaftKvNode>(), maxAge),
             failureStatus: null,
             tags));
     }

@@ -96,13 +96,15 @@ public sealed class ClusterArchiveTests : IDisposable
         await node.KillAsync();
         var expiring = bucket.Objects.Keys.Except(inherited).ToList();
         await node.RestartAsync();
-        await NodeWaits.UntilAsync(() => bucket.Objects.Keys.Except(inherited).Count(key => key.Contains("-full-", StringComparison.Ordinal)) > 1);
+        await NodeWaits.UntilAsync(() => bucket.Objects.Keys.Except([.. inherited, .. expiring]).Any(IsFull));
         await cluster.Clock.AdvanceAsync(TimeSpan.FromDays(2));
         // A start searches for expired chains.
         await node.KillAsync();
         await node.RestartAsync();
         await NodeWaits.UntilAsync(() => !expiring.Exists(bucket.Objects.ContainsKey));
         Assert.Empty(inherited.Except(bucket.Objects.Keys));
+
+        static bool IsFull(string key) => key.Contains("-full-", StringComparison.Ordinal);
     }
 
     private static Task<TestCluster> StartAsync(ArchiveBucket bucket, string? restoreFrom = null) => TestCluster.StartAsync(1, o =>

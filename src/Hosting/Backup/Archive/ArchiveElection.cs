@@ -57,10 +57,27 @@ internal sealed class ArchiveElection(IBackupRegistry registry, string node, Arc
     public IEnumerable<string> FindFormerWriters() =>
         registry.Known.Archives.Where(entry => !entry.IsWriter || !registry.IsMember(entry.Node)).Select(entry => entry.Node);
 
+    /// <summary>See <see cref="ClusterCopies.FindFile"/>. Returns null if the cluster does not answer.</summary>
+    public async Task<string?> FindFileOfCopyAsync(IReadOnlyList<BackupMoment> moments, CancellationToken cancellationToken)
+    {
+        string? found = null;
+        // This node's replica can lack the latest reports. An update that changes nothing reads them all.
+        await registry.TryUpdateAsync(record =>
+        {
+            found = ClusterCopies.FindFile(moments, record, registry.Now);
+            return Task.FromResult(record);
+        }, cancellationToken).ConfigureAwait(false);
+        return found;
+    }
+
     /// <summary>Removes the entries of former members whose backups are gone, so that deployments with new names do not fill the record.</summary>
     public Task ForgetFormerMembersAsync(IReadOnlySet<string?> withFiles, CancellationToken cancellationToken) =>
         registry.TryUpdateAsync(record => Task.FromResult(record.Without(entry => !registry.IsMember(entry.Node) && !withFiles.Contains(entry.Node)
-            && (entry.Newest is null || entry.HasExpired(registry.Now)))), cancellationToken);
+            && (entry.Newest is null || entry.HasExpired(registry.Now)) && !IsKeptElsewhere(record, entry.Place))), cancellationToken);
+
+    /// <summary>True if a place is that of other members. Only they can tell whether it still has files of a former member.</summary>
+    private bool IsKeptElsewhere(BackupsRecord record, string? place) =>
+        place != options.Directory && record.Archives.Any(entry => entry.Place == place && entry.IsWriter && registry.IsMember(entry.Node));
 
     private async Task<ArchiveEntry?> FindWriterAsync(
         BackupsRecord record, IBackupPlace place, ArchiveReport report, CancellationToken cancellationToken)

@@ -98,9 +98,12 @@ internal sealed partial class ArchiveKeeper(
         {
             if (await IsElectedAsync(cancellationToken).ConfigureAwait(false) && isDue)
                 await RemoveAndWriteAsync(cancellationToken).ConfigureAwait(false);
-            if (State.Problem is not null)
+            // Another node's attempt ends a problem only with its first file.
+            if (State.Problem is not null && _election?.Writer is not { File: null })
+            {
                 LogWorksAgain(logger, options.Directory);
-            State = State with { Problem = null, IsDirectoryFaulty = false };
+                State = State with { Problem = null, IsDirectoryFaulty = false };
+            }
         }
         catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
         {
@@ -233,7 +236,11 @@ internal sealed partial class ArchiveKeeper(
         if (_chain is { } chain)
             _chain = chain with { IsDamaged = !own.Exists(m => m.Header.Id == chain.Id && m.Problem is null) };
         TimeSpan? stalled = _place.IsFull ? Age : null;
-        var removed = await _retention.RemoveExpiredAsync(directory, own, _chain?.Id, stalled, cancellationToken).ConfigureAwait(false);
+        var removed = 0L;
+        if (_election is not null && await _election.FindFileOfCopyAsync(own, cancellationToken).ConfigureAwait(false) is { } file)
+            _retention.Problem = $"two clusters with the same id have written there, as {file} shows; give a copied cluster its own archive";
+        else
+            removed = await _retention.RemoveExpiredAsync(directory, own, _chain?.Id, stalled, cancellationToken).ConfigureAwait(false);
         State = State with { Bytes = own.Sum(m => m.Backup.Length) - removed };
         _searchedAt = backup.Clock.GetTimestamp();
         if (_election is not null)

@@ -6,6 +6,9 @@ namespace RaftKv.Hosting.Backup;
 /// <remarks>Invariant: the end of an archive stays a problem on every node until other backups replace it (<c>SharedArchiveTests</c>).</remarks>
 internal static class BackupStatus
 {
+    /// <summary>Minimum time for which the end of an archive is reported. It outlasts a weekend.</summary>
+    private static readonly TimeSpan MinNotice = TimeSpan.FromDays(3);
+
     /// <summary>Returns the age of an archive's newest restore point from which operators should know of it.</summary>
     public static TimeSpan UnusualAgeOf(TimeSpan interval) => TimeSpan.FromMinutes(10) + (2 * interval);
 
@@ -37,11 +40,12 @@ internal static class BackupStatus
         long? SecondsSince(DateTimeOffset? time) => time is { } then ? Math.Max(0, (long)(now - then).TotalSeconds) : null;
     }
 
-    /// <summary>Records a backup of all tenants outside an archive. It takes the place of an archive that has ended and expired.</summary>
+    /// <summary>Records a backup of all tenants outside an archive. It takes the place of an archive that has ended some days ago.</summary>
     public static Task RecordManualAsync(IBackupRegistry registry, RecordedPoint point, CancellationToken cancellationToken) =>
         registry.TryUpdateAsync(record => Task.FromResult(record with
         {
-            Archives = record.Archives.All(entry => !IsPresent(registry, entry) && entry.HasExpired(registry.Now)) ? [] : record.Archives,
+            Archives = record.Archives.All(entry => !IsPresent(registry, entry) && entry.AgeAt(registry.Now) >= entry.Interval + MinNotice)
+                ? [] : record.Archives,
             Manual = RecordedPoint.NewestOf(record.Manual, point),
         }), cancellationToken);
 

@@ -62,7 +62,10 @@ internal sealed record ArchiveEntry(string Node, DateTimeOffset Since) : Catalog
     public string? Problem { get; init; }
 
     /// <summary>True if the node's backups are all older than its own time to keep.</summary>
-    public bool HasExpired(DateTimeOffset now) => now - (Newest?.ClusterTime ?? Since) >= Keep;
+    public bool HasExpired(DateTimeOffset now) => AgeAt(now) >= Keep;
+
+    /// <summary>Returns the time since the node's newest restore point, or since it has had an archive without one.</summary>
+    public TimeSpan AgeAt(DateTimeOffset now) => now - (Newest?.ClusterTime ?? Since);
 }
 
 /// <summary>The restore point of a stored backup.</summary>

@@ -1,7 +1,10 @@
+using System.Diagnostics.Metrics;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using RaftKv.Engine.Encryption;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Metrics;
 using RaftKv.Tests.Harness.Backup;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
@@ -133,17 +136,120 @@ public sealed class SharedArchiveTests
     }
 
     [Fact]
-    public async Task The_end_of_an_archive_is_a_problem_until_it_has_expired_and_another_backup_is_made()
+    public async Task A_node_with_another_place_does_not_keep_the_chain_of_a_removed_node_from_expiring()
     {
+        _nodes.Options = _nodes.Options with { Keep = TimeSpan.FromMinutes(5) };
+        await _nodes.RunAsync(2, _nodes.Start("gone"));
+        _nodes.Removed.Add("gone");
+        var n1 = _nodes.Start("n1");
+        _nodes.Options = _nodes.Options with { Directory = "/local" };
+        await _nodes.RunAsync(15, _nodes.Start("n2", new(new SimulatedFileSystem("/local"))), n1);
+        Assert.Equal("n1:15", await _nodes.DescribeChainsAsync());
+        Assert.Null(_nodes.Known.Find("gone"));
+    }
+
+    [Theory]
+    [InlineData("n1")]
+    [InlineData("n2")]
+    public async Task A_cluster_on_copied_disks_removes_nothing_while_the_original_writes(string writerOfCopy)
+    {
+        _nodes.Options = _nodes.Options with { Keep = TimeSpan.FromHours(1) };
+        await _nodes.RunAsync(2, _nodes.Start("n1"));
+        var (original, copy) = (_nodes.Start("n1"), new ArchivingNodes(_clock, new(_files), Home));
+        await _nodes.RunAsync(10, original, _nodes.Start("n2"));
+        await copy.TryUpdateAsync(_ => Task.FromResult(_nodes.Known), CancellationToken.None);
+        await _nodes.RunAsync(2, original);
+        copy.Options = copy.Options with { Keep = TimeSpan.FromMinutes(5) };
+        if (writerOfCopy != "n1")
+            copy.Down.Add("n1");
+        for (var start = 0; start < 2; start++)
+        {
+            var writer = copy.Start(writerOfCopy);
+            for (var i = 0; i < 20; i++)
+            {
+                await copy.RunAsync(1, writer);
+                await _nodes.RunAsync(1, original);
+            }
+        }
+
+        Assert.Contains("n1:2 ", await _nodes.DescribeChainsAsync(), StringComparison.Ordinal);
+        Assert.All([_nodes, copy], cluster => Assert.Matches("two clusters with the same id", Assert.Single(cluster.Status.Problems)));
+        _clock.Advance(TimeSpan.FromHours(25));
+        await _nodes.RunAsync(1, original);
+        Assert.Empty(_nodes.Status.Problems);
+        Assert.DoesNotContain("n1:2 ", await _nodes.DescribeChainsAsync(), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_file_that_a_killed_writer_has_not_recorded_is_no_sign_of_a_copy()
+    {
+        var n1 = _nodes.Start("n1");
+        await _nodes.RunAsync(2, n1);
+        _nodes.HasLeader = false;
+        await _nodes.RunAsync(1, n1);
+        _nodes.HasLeader = true;
+        await _nodes.RunAsync(1, _nodes.Start("n1"));
+        Assert.Empty(_nodes.Status.Problems);
+    }
+
+    [Fact]
+    public async Task A_problem_lasts_until_the_next_writer_has_its_first_file()
+    {
+        var (n1, n2) = (_nodes.Start("n1"), _nodes.Start("n2"));
+        _files.FailWrite(1, new IOException("stale handle"));
+        await _nodes.RunAsync(1, n1);
+        DuringNextBackup(() => _nodes.RunAsync(1, n1));
+        await _nodes.RunAsync(1, n2);
+        Assert.Single(_nodes.Status.Problems);
+        await _nodes.RunAsync(1, n1);
+        Assert.Empty(_nodes.Status.Problems);
+    }
+
+    [Theory]
+    [InlineData(5, 3600)]
+    [InlineData(3600, 5)]
+    public void Neither_a_restart_nor_another_archive_lowers_the_metric_of_the_age(long own, long cluster)
+    {
+        using var metrics = new NodeMetrics("n1");
+        metrics.ObserveBackups(() => new() { ArchiveAgeSeconds = cluster }, () => (own, 0, 0));
+        var ages = new List<long>();
+        using var listener = new MeterListener();
+        listener.InstrumentPublished = (instrument, self) =>
+        {
+            if (instrument.Meter == metrics.Meter && instrument.Name == "raftkv.backup.age")
+                self.EnableMeasurementEvents(instrument);
+        };
+        listener.SetMeasurementEventCallback<long>((_, age, _, _) => ages.Add(age));
+        listener.Start();
+        listener.RecordObservableInstruments();
+        Assert.Equal(3600, Assert.Single(ages));
+    }
+
+    [Fact]
+    public async Task The_health_check_is_degraded_without_a_node()
+    {
+        var services = new ServiceCollection().AddLogging();
+        services.AddHealthChecks().AddRaftKvBackups();
+        await using var provider = services.BuildServiceProvider();
+        Assert.Equal(HealthStatus.Degraded, (await provider.GetRequiredService<HealthCheckService>().CheckHealthAsync()).Status);
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(3650)]
+    public async Task The_end_of_an_archive_is_a_problem_for_three_days_and_until_another_backup_is_made(int daysToKeep)
+    {
+        _nodes.Options = _nodes.Options with { Keep = TimeSpan.FromDays(daysToKeep) };
         await _nodes.RunAsync(1, _nodes.Start("n1"));
         Assert.Equal(HealthStatus.Healthy, Health());
         _nodes.Down.Add("n1");
         Assert.Equal(["the archive waits for n1, because no other node has its setting"], _nodes.Status.Problems);
         _nodes.Removed.Add("n1");
+        _clock.Advance(TimeSpan.FromDays(3));
         await BackUpAsync(_nodes.Now);
-        _clock.Advance(TimeSpan.FromDays(7));
+        _clock.Advance(TimeSpan.FromDays(1));
         Assert.Matches("^no node keeps the archive in /archive any more", Assert.Single(_nodes.Status.Problems));
-        Assert.Equal((7 * 86_400L, HealthStatus.Degraded), (_nodes.Status.ArchiveAgeSeconds!.Value, Health()));
+        Assert.Equal((4 * 86_400L, HealthStatus.Degraded), (_nodes.Status.ArchiveAgeSeconds!.Value, Health()));
         await BackUpAsync(_nodes.Now);
         Assert.Null(_nodes.Status.ArchiveAgeSeconds);
         Assert.Equal(HealthStatus.Healthy, Health());
