@@ -149,6 +149,20 @@ groups:
         annotations:
           summary: 'The newest restore point of the cluster is {{ $value | humanizeDuration }} old'
 
+      # The range bridges the gap until a new leader of the queue's group reports it.
+      - alert: RaftKvDeadLetters
+        expr: max by (db_namespace, raftkv_queue) (max_over_time(raftkv_queue_dead_letters[5m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: 'Queue {{ $labels.raftkv_queue }} of tenant {{ $labels.db_namespace }} has dead letters: {{ $value }}'
+
+      # Raise the limit, or leave queues out by their labels, where a backlog is normal.
+      - alert: RaftKvQueueBehind
+        expr: max by (db_namespace, raftkv_queue) (max_over_time(raftkv_queue_oldest_due_age_seconds[5m])) > 900
+        labels: { severity: warning }
+        annotations:
+          summary: 'A message in queue {{ $labels.raftkv_queue }} of tenant {{ $labels.db_namespace }} has been due for {{ $value | humanizeDuration }}'
+
       # Errors of clients, such as a wrong type, do not count.
       - alert: RaftKvRequestsFail
         expr: sum(rate(raftkv_request_duration_seconds_count{error_type=~"QUOTA|OOM|CLUSTERDOWN|TRYAGAIN|UNKNOWN|429|5.."}[5m])) / sum(rate(raftkv_request_duration_seconds_count[5m])) > 0.01

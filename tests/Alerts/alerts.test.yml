@@ -214,3 +214,26 @@ tests:
           - { labels: '{alertname="RaftKvEmbeddedCallsFail"}', value: 1 }
           - { labels: '{alertname="RaftKvTooManySeries"}', value: 1 }
           - { labels: '{alertname="RaftKvTransactionInDoubt"}', value: 1 }
+
+  - name: the alerts of a queue last through a change of leader, and end when it is empty
+    interval: 1m
+    input_series:
+      - { series: 'raftkv_group_has_leader', values: 1x20 }
+      - { series: 'raftkv_queue_dead_letters{instance="n1", db_namespace="a", raftkv_queue="mail"}', values: 0x2 1x2 stale }
+      - { series: 'raftkv_queue_dead_letters{instance="n2", db_namespace="a", raftkv_queue="mail"}', values: _x8 1x2 stale }
+      - { series: 'raftkv_queue_dead_letters{instance="n2", db_namespace="b", raftkv_queue="mail"}', values: 0x20 }
+      - { series: 'raftkv_queue_oldest_due_age_seconds{instance="n1", db_namespace="a", raftkv_queue="mail"}', values: 900x2 901x2 stale }
+      - { series: 'raftkv_queue_oldest_due_age_seconds{instance="n2", db_namespace="a", raftkv_queue="mail"}', values: _x8 901x2 stale }
+      - { series: 'raftkv_queue_oldest_due_age_seconds{instance="n2", db_namespace="a", raftkv_queue="bills"}', values: 900x20 }
+    promql_expr_test:
+      - expr: &queues count by (alertname, db_namespace, raftkv_queue) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples: []
+      - expr: *queues
+        eval_time: 3m
+        exp_samples: &mail
+          - { labels: '{alertname="RaftKvDeadLetters", db_namespace="a", raftkv_queue="mail"}', value: 1 }
+          - { labels: '{alertname="RaftKvQueueBehind", db_namespace="a", raftkv_queue="mail"}', value: 1 }
+      - { expr: *queues, eval_time: 7m, exp_samples: *mail }
+      - { expr: *queues, eval_time: 9m, exp_samples: *mail }
+      - { expr: *queues, eval_time: 16m, exp_samples: [] }

@@ -358,6 +358,9 @@ public enum CommandKind : byte
     [SinceLevel(4)]
     WatchGroup = 214,
 
+    [SinceLevel(5)]
+    QueueMeasure = 215,
+
     // Imports: 220 to 229
     [SinceLevel(5)]
     QueueImport = 220,

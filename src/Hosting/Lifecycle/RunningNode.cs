@@ -344,7 +344,9 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     private void ObserveMetrics()
     {
         var metrics = _node.Metrics;
-        var usage = new UsageReader(_node.Tenants.Descriptions, _node.Transactions, metrics.Requests.Tenants, Runtime, Number, _stopping);
+        var queues = new QueueMetrics(_node.Tenants, group => Runtime.Views.Any(v => v.Group == group && v.Leader == Number), _node.Clock, _stopping);
+        queues.AddTo(metrics);
+        var usage = new UsageReader(_node.Tenants.Descriptions, _node.Transactions, metrics.Requests.Tenants, queues, Runtime, Number, _stopping);
         metrics.Certificates["peers"] = () => Open.Security?.CertificateExpires;
         metrics.Observe(Runtime, Number, usage, _node.Files, _node.Options.DataDirectory);
         metrics.ObserveBackups(

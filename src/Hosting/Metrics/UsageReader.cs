@@ -13,7 +13,8 @@ namespace RaftKv.Hosting.Metrics;
 /// old. Thread-safe.
 /// </summary>
 internal sealed class UsageReader(
-    TenantDescriptions tenants, TransactionDirectory transactions, BusyTenants busy, NodeRuntime runtime, ulong self, CancellationToken stopping)
+    TenantDescriptions tenants, TransactionDirectory transactions, BusyTenants busy, QueueMetrics queues, NodeRuntime runtime, ulong self,
+    CancellationToken stopping)
 {
     /// <summary>Age in nanoseconds at which values are old.</summary>
     private const long Lifetime = 1_000_000_000;
@@ -37,7 +38,7 @@ internal sealed class UsageReader(
         }
     }
 
-    /// <summary>Reads the values, or waits for the read that is under way.</summary>
+    /// <summary>Reads the values, or waits for the read that is under way. The queues are read too, if that is due.</summary>
     public Task RefreshAsync()
     {
         lock (_gate)
@@ -48,7 +49,7 @@ internal sealed class UsageReader(
                 _reading = Task.Run(ReadAsync, CancellationToken.None);
             }
 
-            return _reading;
+            return Task.WhenAll(_reading, queues.RefreshAsync());
         }
     }
 

@@ -41,12 +41,10 @@ internal static class QueueListing
         return (queues, null);
     }
 
-    /// <summary>Returns null for a key that is no queue's, or whose prefix no name leads to.</summary>
-    private static QueueDescription? DescribeQueue(KeyEntry entry)
+    /// <summary>Returns null for a key whose prefix no name leads to.</summary>
+    public static QueueDescription? DescribeQueue(ReadOnlySpan<byte> key, QueueCounts counts)
     {
-        if (QueueCounts.Read(entry.Entry.Value.Span) is not { } counts)
-            return null;
-        var prefix = QueueKeys.PrefixOf(entry.Key.Span, out _);
+        var prefix = QueueKeys.PrefixOf(key, out _);
         if (!KeyPartitioner.HasTag(prefix) || !Utf8.IsValid(prefix))
             return null;
         return new QueueDescription
@@ -78,7 +76,7 @@ internal static class QueueListing
             await foreach (var entry in scan.RunAsync(from, cancellationToken).ConfigureAwait(false))
             {
                 if (after is null || !entry.Key.Span.SequenceEqual(after))
-                    yield return (entry.Key, DescribeQueue(entry));
+                    yield return (entry.Key, QueueCounts.Read(entry.Entry.Value.Span) is { } counts ? DescribeQueue(entry.Key.Span, counts) : null);
             }
         }
     }

@@ -113,6 +113,7 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.AcquireLockBeyondQuota] =
             new(As(CommandKind.AcquireLockBeyondQuota, into => AcquireLockCommand.Encode(into, "lock"u8, "owner"u8, 1_000, wait: false))),
         [CommandKind.QueuePeek] = new(QueueDriver.Peek) { Before = QueueDriver.Fill },
+        [CommandKind.QueueMeasure] = new(into => QueueMeasureCommand.Encode(into, 0, [])) { Before = group => group.Apply(QueueDriver.Add("m")) },
         [CommandKind.QueueList] = new(into => QueueListCommand.Encode(into, 0, [], false, [])) { Before = QueueDriver.Fill },
         [CommandKind.QueueBrowse] = new(into => QueueBrowseCommand.Encode(into, "q"u8, 9, 9, [])) { Before = QueueDriver.Fill },
         [CommandKind.QueueRemove] = new(into => QueueRemoveCommand.Encode(into, "q"u8, [], "n"u8, 0)) { Before = QueueDriver.FillTaken },

@@ -59,7 +59,7 @@ internal static class LargestCommands
         or CommandKind.WatchGroup or CommandKind.DeleteListed or CommandKind.FenceTransaction
         or CommandKind.QueuePoll or CommandKind.QueueCancel or CommandKind.SetWallLead or CommandKind.StreamImport
         or CommandKind.QueueRemove or CommandKind.QueueComplete or CommandKind.ConfirmResults or CommandKind.SetMemoryCeiling
-        or CommandKind.ReserveKeys or CommandKind.EndReservation
+        or CommandKind.ReserveKeys or CommandKind.EndReservation or CommandKind.QueueMeasure
         // Other threads read the frozen state of a cut.
         or CommandKind.Cut or CommandKind.ResumeCut or CommandKind.UpdateCut or CommandKind.DescribeCut or CommandKind.SummarizeCut
         or CommandKind.ReadCut;

@@ -76,6 +76,7 @@ public static class CommandTable
         QueueCancelCommand.Definition,
         QueueImportCommand.Definition,
         QueueListCommand.Definition,
+        QueueMeasureCommand.Definition,
         QueueBrowseCommand.Definition,
         QueueRemoveCommand.Definition,
         QueueRemoveCommand.MoveDefinition,

@@ -13,6 +13,9 @@ namespace RaftKv.Engine.State.Commands.Queues;
 /// </remarks>
 internal static class QueueClock
 {
+    /// <summary>The range of the expiries that queues have.</summary>
+    public const long FirstExpiry = Anchor - MaxShift + 1, LastExpiry = Anchor + MaxShift - 1;
+
     /// <summary>Expiry of a new sorted set, in the year 8307. A constant of the format.</summary>
     private const long Anchor = 200_000_000_000_000;
 
@@ -23,7 +26,7 @@ internal static class QueueClock
     public static long ShiftOf(in RecordHeader due) => IsSet(due) ? due.ExpireAt - Anchor : 0;
 
     /// <summary>True if a sorted set has the expiry that a queue gives it.</summary>
-    public static bool IsSet(in RecordHeader due) => due.ExpireAt is > Anchor - MaxShift and < Anchor + MaxShift;
+    public static bool IsSet(in RecordHeader due) => due.ExpireAt is >= FirstExpiry and <= LastExpiry;
 
     /// <summary>Returns milliseconds that fit a date and a duration. A client can store any score.</summary>
     public static long Limit(double milliseconds) => (long)Math.Clamp(milliseconds, 0, Anchor);

@@ -87,7 +87,7 @@ public readonly ref struct QueueListCommand : ICommand<QueueListCommand>
     }
 
     /// <summary>Returns null if no queue is listed under this key.</summary>
-    private static QueueCounts? Describe(CommandContext context, ReadOnlySpan<byte> key, long now)
+    internal static QueueCounts? Describe(CommandContext context, ReadOnlySpan<byte> key, long now)
     {
         var prefix = QueueKeys.PrefixOf(key, out var isDead);
         // The sorted set of a queue that is named like dead letters counts for their queue.
