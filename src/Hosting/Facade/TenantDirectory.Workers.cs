@@ -18,7 +18,7 @@ public sealed partial class TenantDirectory
     /// </remarks>
     /// <param name="queue">Name of the queue in each tenant.</param>
     /// <param name="handler">Handles a message of a tenant.</param>
-    /// <param name="options">Limits of the workers.</param>
+    /// <param name="options">Limits of the workers, and the tenants that they leave out.</param>
     /// <param name="cancellationToken">Ends the task without an exception, after the handlers.</param>
     /// <exception cref="ArgumentException">The name is not allowed.</exception>
     /// <exception cref="UnavailableException">This node has stopped.</exception>

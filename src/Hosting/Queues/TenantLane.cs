@@ -87,6 +87,12 @@ internal sealed class TenantLane<T>(
         Interlocked.Exchange(ref _hasChange, false);
         try
         {
+            if (!pool.ShouldServe(tenant))
+            {
+                (_wanted, _nextRead) = (0, null);
+                return;
+            }
+
             var wait = TimeSpan.FromMilliseconds(_wanted > 0
                 ? await TakeAsync(inWork).ConfigureAwait(false)
                 : (await _stored.PeekAsync(isOfWorker: true, stop).ConfigureAwait(false)).Wait);

@@ -63,6 +63,9 @@ internal sealed class WorkerPool<T>(
         return requests.IsCompleted;
     }
 
+    /// <summary>Calls the application's filter, which can throw.</summary>
+    public bool ShouldServe(string tenant) => options.TenantFilter?.Invoke(tenant) ?? true;
+
     /// <summary>Notes that a group is slow to answer a take.</summary>
     public void NoteStall(uint group) => _stalledAt[group] = sample.Client.Clock.GetTimestamp();
 

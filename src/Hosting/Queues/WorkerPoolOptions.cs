@@ -18,4 +18,11 @@ public sealed class WorkerPoolOptions
 
     /// <summary>Attempts, delays and lease time of the messages; null for the defaults.</summary>
     public QueueOptions? Queue { get; init; }
+
+    /// <summary>Returns true for the names of the tenants that the workers serve; null for all tenants.</summary>
+    /// <remarks>
+    /// The workers call the function before they read a tenant's queue or take messages, so it must be quick and thread-safe. If it throws,
+    /// they log the reason and ask again later. After false, they ask again when the queue changes, and once an hour.
+    /// </remarks>
+    public Func<string, bool>? TenantFilter { get; init; }
 }

@@ -32,7 +32,7 @@ public static class RaftKvTenantServiceCollectionExtensions
     /// <param name="services">Services of the application.</param>
     /// <param name="queue">Name of the queue in each tenant.</param>
     /// <param name="handler">Handles a message with the services of a new scope. Its <see cref="CurrentTenant"/> is that of the message.</param>
-    /// <param name="options">Limits of the workers.</param>
+    /// <param name="options">Limits of the workers, and the tenants that they leave out.</param>
     /// <exception cref="ArgumentException">At the start of the application: the name is not allowed.</exception>
     public static IServiceCollection AddRaftKvWorkers(
         this IServiceCollection services,

@@ -158,6 +158,9 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
                 .. loads.Where(load => load.Source.Partitions.Any(p => p.IsLost)).Select(load => load.Target.Tenant).Distinct()
                     .Select(name => $"Tenant {name} lacks the keys of a group that was given up before the backup."),
                 .. loads.SelectMany(load => RestorePlan.FindMisfits(load.Source, load.Target, restore.GroupCount)),
+                .. loads.Where(load => load.Target.Database == 0 && load.Target.Name != load.Source.Name && load.Imports.Any(i => i.HasQueues))
+                    .Select(load => $"Tenant {load.Target.Name} has a copy of the queues of {load.Source.Name}. Workers for all tenants "
+                        + "handle these messages too, unless their TenantFilter leaves the tenant out."),
                 .. RestorePlan.DescribeLeftOut(leftOut),
             ],
         };

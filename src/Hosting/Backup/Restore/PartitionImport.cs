@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
@@ -66,6 +67,9 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
     /// <summary>Number of records that were added and not sent.</summary>
     public int WaitingKeys { get; private set; }
 
+    /// <summary>True if the added records contain a work queue.</summary>
+    public bool HasQueues { get; private set; }
+
     /// <summary>Creates the partition. Its group does not serve it yet.</summary>
     public Task BeginAsync(CancellationToken cancellationToken) => requests.SendAsync(
         route,
@@ -76,6 +80,7 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
     /// <summary>Adds a record, with the log time and the wall lead of its partition in the backup.</summary>
     public void Add(in TransferredRecords record, long logTime, long wallLead)
     {
+        HasQueues = HasQueues || (!record.IsElement && BackedUpQueue.FindPrefix(record) is not null);
         if (RestoreDatesCommand.MayHaveDates(record))
             _queues.Add((record.Key.ToArray(), logTime + wallLead));
         var header = record.Header with { Revision = Revision ?? record.Header.Revision };
