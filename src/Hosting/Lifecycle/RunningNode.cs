@@ -66,7 +66,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _stopping = stopping;
         node.Backups.ReadMasterKey();
         Failovers = new FailoverDirectory(node.Catalogue, number => Runtime.Members.PastNameOf(number));
-        _scrubber = new Scrubber(open, node.Clock, isInMemory ? 0 : node.Options.ScrubRate, _logger);
+        _scrubber = new Scrubber(new ScrubbedNode(open), node.Clock, isInMemory ? 0 : node.Options.ScrubRate, _logger);
         _timer = new RoundTimer(node.Clock, RunKeepers);
         _membership = new MembershipKeeper(node.Members, open, node.Options, _logger);
         _refusedTenants = new RefusedTenants(node.Catalogue, Runtime);

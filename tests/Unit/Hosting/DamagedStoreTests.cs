@@ -78,7 +78,7 @@ public sealed class DamagedStoreTests
         var node = await cluster.StartAsync(0);
         await node.FirstReady.WaitAsync(Patience);
         Damage(cluster.DirectoryOf(0));
-        await using var scrubber = new Scrubber(node.Running.Open, ClientClock.Default, 1L << 40,
+        await using var scrubber = new Scrubber(new ScrubbedNode(node.Running.Open), ClientClock.Default, 1L << 40,
             Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance);
         scrubber.Start();
         Assert.True(SpinWait.SpinUntil(() => scrubber.DamagedStores > 0, Patience), "the damage was not found");
@@ -138,7 +138,7 @@ public sealed class DamagedStoreTests
         var node = cluster[0];
         await FillAsync(cluster);
         DamageLog(cluster.DirectoryOf(0));
-        await using var scrubber = new Scrubber(node.Running.Open, ClientClock.Default, 1L << 40,
+        await using var scrubber = new Scrubber(new ScrubbedNode(node.Running.Open), ClientClock.Default, 1L << 40,
             Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance);
         scrubber.Start();
         Assert.True(SpinWait.SpinUntil(() => scrubber.CompletedAt > 0, Patience));
@@ -159,7 +159,7 @@ public sealed class DamagedStoreTests
         var manifests = Manifests();
         foreach (var name in (string[])["identity", "members", "starts", .. manifests])
             await File.WriteAllBytesAsync(Path.Combine(directory, name), new byte[100]);
-        await using (var scrubber = new Scrubber(cluster[0].Running.Open, ClientClock.Default, 1L << 40,
+        await using (var scrubber = new Scrubber(new ScrubbedNode(cluster[0].Running.Open), ClientClock.Default, 1L << 40,
             Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance))
         {
             scrubber.Start();

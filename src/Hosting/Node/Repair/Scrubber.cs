@@ -17,9 +17,9 @@ namespace RaftKv.Hosting.Node;
 /// Damage to the log first leads to a checkpoint, because the log then drops the entries that the state contains. What is still damaged
 /// afterwards needs a new node.
 /// A store is read up to its last checkpoint, because those blocks never change. Later changes are checked in the log only.
-/// Invariant: a node whose data no other node has, or that the others need for a quorum, goes on with its damage (DamagedStoreTests).
+/// Invariant: a node whose data no other node has, or that the others need for a quorum, goes on with its damage (ScrubberTests).
 /// </remarks>
-internal sealed class Scrubber(OpenNode open, ClientClock clock, long bytesPerSecond, ILogger logger) : IAsyncDisposable
+internal sealed class Scrubber(IScrubbedNode node, ClientClock clock, long bytesPerSecond, ILogger logger) : IAsyncDisposable
 {
     /// <summary>Maximum pause after a pass, and the pause after a pass that has found a problem.</summary>
     private static readonly TimeSpan LongestPause = TimeSpan.FromMinutes(10);
@@ -71,7 +71,7 @@ internal sealed class Scrubber(OpenNode open, ClientClock clock, long bytesPerSe
     public void OnDamagedRead(uint group, string damage)
     {
         if (Interlocked.CompareExchange(ref _damagedStores, 1, 0) == 0)
-            _leaving = Task.Run(() => LeaveToOthersAsync(NodeConfiguration.ShardOf(group, open.Directory.Stores), damage));
+            _leaving = Task.Run(() => LeaveToOthersAsync(NodeConfiguration.ShardOf(group, node.Stores), damage));
     }
 
     public async ValueTask DisposeAsync()
@@ -90,7 +90,7 @@ internal sealed class Scrubber(OpenNode open, ClientClock clock, long bytesPerSe
             try
             {
                 Volatile.Write(ref _bytes, 0);
-                if (open.Files is { } files)
+                if (node.Files is { } files)
                 {
                     RepairSmallFiles(files);
                     CheckManifests(files);
@@ -130,20 +130,20 @@ internal sealed class Scrubber(OpenNode open, ClientClock clock, long bytesPerSe
         catch (IOException e)
         {
             // A later sync of the directory would not report this failure again.
-            open.Runtime.Fail(e);
+            node.Fail(e);
         }
     }
 
     /// <summary>Requests a checkpoint of each store with a damaged manifest. It writes a new manifest from memory.</summary>
     private void CheckManifests(RepairingFileSystem files)
     {
-        foreach (var shard in open.Runtime.Shards)
+        for (var i = 0; i < node.Stores; i++)
         {
-            var store = open.Directory.StorePath(shard.Number);
+            var store = node.StorePath(i);
             var manifests = files.List(store).Where(FasterStateStore.Format.IsOf).Select(name => Path.Combine(store, name));
             foreach (var path in manifests.Where(path => files.IsDamaged(path)))
             {
-                shard.Inbox.Post(shard.Checkpoints.Request);
+                node.RequestCheckpoint(i);
                 if (_restored.Add(path))
                     NodeLog.DamageRestored(logger, $"{path} is damaged");
             }
@@ -152,13 +152,13 @@ internal sealed class Scrubber(OpenNode open, ClientClock clock, long bytesPerSe
 
     private async Task CheckLogAsync()
     {
-        var damage = await FindDamageAsync(open.Runtime.RereadLog()).ConfigureAwait(false);
+        var damage = await FindDamageAsync(node.RereadLog()).ConfigureAwait(false);
         if (damage is [var first, ..])
         {
-            await open.Runtime.CheckpointAsync(Timeout.InfiniteTimeSpan).WaitAsync(_stopping.Token).ConfigureAwait(false);
-            for (var began = clock.GetTimestamp(); open.Runtime.IsLogDamaged && clock.GetElapsedTime(began) < MaxRepair;)
+            await node.CheckpointAsync().WaitAsync(_stopping.Token).ConfigureAwait(false);
+            for (var began = clock.GetTimestamp(); node.IsLogDamaged && clock.GetElapsedTime(began) < MaxRepair;)
                 await clock.DelayAsync(RetryInterval / 10, _stopping.Token).ConfigureAwait(false);
-            damage = await FindDamageAsync(open.Runtime.RereadLog()).ConfigureAwait(false);
+            damage = await FindDamageAsync(node.RereadLog()).ConfigureAwait(false);
             if (damage.Count == 0)
                 NodeLog.DamageRestored(logger, first);
         }
@@ -166,7 +166,7 @@ internal sealed class Scrubber(OpenNode open, ClientClock clock, long bytesPerSe
         Volatile.Write(ref _damagedLog, damage.Count);
         if (damage.Count == 0)
             return;
-        if (open.Directory.FindGroupWithoutOtherReplica() is { } group)
+        if (node.FindGroupWithoutOtherReplica() is { } group)
             NodeLog.OnlyCopyDamaged(logger, damage[0], group);
         else
             NodeLog.LogDamaged(logger, damage[0]);
@@ -175,14 +175,18 @@ internal sealed class Scrubber(OpenNode open, ClientClock clock, long bytesPerSe
     private async Task CheckStoresAsync()
     {
         var damaged = 0;
-        for (var i = 0; i < open.Directory.Stores; i++)
+        for (var i = 0; i < node.Stores; i++)
         {
-            var damage = await FindDamageAsync(open.Runtime.RereadStore(i)).ConfigureAwait(false);
+            var damage = await FindDamageAsync(node.RereadStore(i)).ConfigureAwait(false);
             damaged += damage.Count;
-            Volatile.Write(ref _damagedStores, damaged);
+            // Known damage may be in a later store, so only a complete pass lowers the number.
+            if (damaged > DamagedStores)
+                Volatile.Write(ref _damagedStores, damaged);
             if (damage.Count > 0 && await LeaveToOthersAsync(i, damage[0]).ConfigureAwait(false))
                 return;
         }
+
+        Volatile.Write(ref _damagedStores, damaged);
     }
 
     /// <summary>
@@ -191,7 +195,7 @@ internal sealed class Scrubber(OpenNode open, ClientClock clock, long bytesPerSe
     /// </summary>
     private async Task<bool> LeaveToOthersAsync(int store, string damage)
     {
-        if (open.Directory.FindGroupWithoutOtherReplica(store) is { } group)
+        if (node.FindGroupWithoutOtherReplica(store) is { } group)
         {
             NodeLog.OnlyCopyDamaged(logger, damage, group);
             return false;
@@ -200,8 +204,8 @@ internal sealed class Scrubber(OpenNode open, ClientClock clock, long bytesPerSe
         NodeLog.StoreDamaged(logger, damage);
         while (!CanDoWithoutThisNode())
             await clock.DelayAsync(RetryInterval, _stopping.Token).ConfigureAwait(false);
-        await open.Runtime.Shutdown.TransferLeadershipsAsync(TimeSpan.FromSeconds(2), _stopping.Token).ConfigureAwait(false);
-        open.Runtime.Fail(new StoreDamagedException($"{damage}; the next start gets this data from the other nodes"));
+        await node.TransferLeadershipsAsync(TimeSpan.FromSeconds(2), _stopping.Token).ConfigureAwait(false);
+        node.Fail(new StoreDamagedException($"{damage}; the next start gets this data from the other nodes"));
         return true;
     }
 
@@ -223,11 +227,7 @@ internal sealed class Scrubber(OpenNode open, ClientClock clock, long bytesPerSe
     }
 
     /// <summary>True if each group has a leader, and a quorum of voters that are connected to this node and not this node.</summary>
-    private bool CanDoWithoutThisNode()
-    {
-        var runtime = open.Runtime;
-        var self = open.Directory.Identity.Number;
-        return runtime.Views.Where(v => v.HasReplica && !runtime.IsGivenUp(v.Group)).All(v => v.Leader != 0 && Quorums.HighestReached(
-            v.Configuration, voter => ReplicaId.NodeOf(voter) is var node && node != self && runtime.IsConnected(node) ? 1 : 0) == 1);
-    }
+    private bool CanDoWithoutThisNode() =>
+        node.Groups.Where(g => g.HasReplica && !g.IsGivenUp).All(g => g.Leader != 0 && Quorums.HighestReached(
+            g.Configuration, voter => ReplicaId.NodeOf(voter) is var other && other != node.Number && node.IsConnected(other) ? 1 : 0) == 1);
 }
