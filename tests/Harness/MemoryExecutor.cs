@@ -101,7 +101,10 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
     /// <summary>What <see cref="IsLeaderReachable"/> answers for all groups.</summary>
     public bool HasLeaders { get; set; } = true;
 
-    public bool IsLeaderReachable(uint group) => HasLeaders;
+    /// <summary>A single group whose leader counts as unreachable; null for none.</summary>
+    public uint? LeaderlessGroup { get; set; }
+
+    public bool IsLeaderReachable(uint group) => HasLeaders && group != LeaderlessGroup;
 
     public GroupTime TimeOf(uint group) => group == PartitionRoute.Unknown.Group ? default
         : new(Math.Max(_machine.Time, Time == 0 ? DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() : Time), WallLead);

@@ -106,11 +106,13 @@ internal sealed class TenantDatabases(
     }
 
     /// <summary>Lists the tenants that have a quota of keys, bytes or elements, and databases that share it.</summary>
+    /// <remarks>Tenants in a group without a leader come last, because their failure ends the list (<c>DatabaseQuotaTests</c>).</remarks>
     public async IAsyncEnumerable<SharedQuota> ListSharedQuotasAsync([EnumeratorCancellation] CancellationToken cancellationToken)
     {
         var databases = new List<TenantDatabase>();
         await foreach (var database in catalogue.ListDatabasesAsync(null, ReadConsistency.Stale, cancellationToken).ConfigureAwait(false))
             databases.Add(database);
+        var postponed = new List<List<DatabaseUsage>>();
         foreach (var tenant in databases.Where(d => d.Owner != 0).GroupBy(d => TenantDatabase.TenantOf(d.Name)))
         {
             var usages = new List<DatabaseUsage>();
@@ -123,12 +125,29 @@ internal sealed class TenantDatabases(
                 var record = entry.Record;
                 if ((record.MaxKeys | record.MaxBytes | record.MaxElements) == 0)
                     break;
-                var (keys, bytes, elements) = await partitions.UsageOfAsync(record, cancellationToken).ConfigureAwait(false);
-                usages.Add(new DatabaseUsage(name, record, entry.Revision, keys, bytes, elements));
+                usages.Add(new DatabaseUsage(name, record, entry.Revision, 0, 0, 0));
             }
 
-            if (usages.Count > 1)
-                yield return new SharedQuota(usages[0].Record.MaxKeys, usages[0].Record.MaxBytes, usages[0].Record.MaxElements, usages);
+            if (usages.Count <= 1)
+                continue;
+            if (usages.SelectMany(u => u.Record.Partitions).All(p => catalogue.Executor.IsLeaderReachable(p.Group)))
+                yield return await MeasureAsync(usages).ConfigureAwait(false);
+            else
+                postponed.Add(usages);
+        }
+
+        foreach (var usages in postponed)
+            yield return await MeasureAsync(usages).ConfigureAwait(false);
+
+        async Task<SharedQuota> MeasureAsync(List<DatabaseUsage> usages)
+        {
+            for (var i = 0; i < usages.Count; i++)
+            {
+                var (keys, bytes, elements) = await partitions.UsageOfAsync(usages[i].Record, cancellationToken).ConfigureAwait(false);
+                usages[i] = usages[i] with { Keys = keys, Bytes = bytes, Elements = elements };
+            }
+
+            return new SharedQuota(usages[0].Record.MaxKeys, usages[0].Record.MaxBytes, usages[0].Record.MaxElements, usages);
         }
     }
 
