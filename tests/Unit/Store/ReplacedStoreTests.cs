@@ -33,6 +33,20 @@ public sealed class ReplacedStoreTests
     }
 
     [Fact]
+    public void Each_replacement_numbers_its_checkpoints_above_all_earlier_ones()
+    {
+        ulong newest = 0;
+        for (var damage = 0; damage < 3; damage++)
+        {
+            var last = newest + 7;
+            Save(last);
+            Replace();
+            newest = Assert.Single(StoreManifest.List(_files, Home));
+            Assert.True(newest > last);
+        }
+    }
+
+    [Fact]
     public void An_interrupted_renaming_keeps_the_remaining_manifests()
     {
         Save(7);

@@ -15,6 +15,9 @@ public static class DamagedStore
 {
     private const string Prefix = "damaged-";
 
+    /// <summary>Marks the checkpoints of a successor that was damaged too. They do not describe the log that was put aside.</summary>
+    private const string SuccessorPrefix = Prefix + "successor-";
+
     /// <summary>Numbers of checkpoints that one store can use.</summary>
     private const ulong SequencesPerStore = 1_000_000_000_000;
 
@@ -25,15 +28,14 @@ public static class DamagedStore
     /// <exception cref="IOException">The disk failed.</exception>
     public static void SetAside(IFileSystem files, string directory)
     {
-        var successor = FirstSequence(files, directory);
+        var successor = SequenceAbove(files, directory, Prefix);
         var names = files.List(directory).Where(n => !n.StartsWith(Prefix, StringComparison.Ordinal) && files.FileExists(Path.Combine(directory, n)));
         foreach (var isCheckpoint in names.ToLookup(IsCheckpoint).OrderBy(g => g.Key))
         {
             foreach (var name in isCheckpoint)
             {
-                var target = Path.Combine(directory, Prefix + name);
-                // A successor's checkpoints do not describe the log that was put aside.
-                if (files.FileExists(target) || (successor > 0 && SequenceOf(name) >= successor))
+                var target = Path.Combine(directory, (successor > 0 && SequenceOf(name) >= successor ? SuccessorPrefix : Prefix) + name);
+                if (files.FileExists(target))
                     files.DeleteFile(Path.Combine(directory, name));
                 else
                     files.Rename(Path.Combine(directory, name), target);
@@ -43,12 +45,10 @@ public static class DamagedStore
         }
     }
 
-    /// <summary>Returns the number at which the checkpoints of a new store begin, above those of the store that was put aside.</summary>
+    /// <summary>Returns the number at which the checkpoints of a new store begin, above those of the stores that were put aside.</summary>
     /// <remarks>After a failed sync, a power cut can bring a deleted checkpoint back. It must not pass for the newest one.</remarks>
     public static ulong FirstSequence(IFileSystem files, string directory) =>
-        files.List(directory).Where(n => n.StartsWith(Prefix, StringComparison.Ordinal)).Max(n => SequenceOf(n[Prefix.Length..])) is { } last
-            ? ((last / SequencesPerStore) + 1) * SequencesPerStore
-            : 0;
+        Math.Max(SequenceAbove(files, directory, Prefix), SequenceAbove(files, directory, SuccessorPrefix));
 
     /// <summary>True if the directory contains files that were put aside.</summary>
     public static bool Exists(IFileSystem files, string directory) =>
@@ -62,6 +62,11 @@ public static class DamagedStore
             files.DeleteFile(Path.Combine(directory, name));
         files.SyncDirectory(directory);
     }
+
+    private static ulong SequenceAbove(IFileSystem files, string directory, string prefix) =>
+        files.List(directory).Where(n => n.StartsWith(prefix, StringComparison.Ordinal)).Max(n => SequenceOf(n[prefix.Length..])) is { } last
+            ? ((last / SequencesPerStore) + 1) * SequencesPerStore
+            : 0;
 
     private static ulong? SequenceOf(string name) =>
         IsCheckpoint(name) && ulong.TryParse(name.Split('-', '.')[1], NumberStyles.None, CultureInfo.InvariantCulture, out var number)
