@@ -76,6 +76,48 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
     }
 
     [ApiFact]
+    public async Task A_copy_that_the_filter_leaves_out_keeps_its_messages_until_it_is_allowed()
+    {
+        await CreateAsync("a", "1");
+        using var backup = new MemoryStream();
+        await _node.BackupAsync(backup, new BackupOptions { Tenants = ["a"] });
+        var asked = new ConcurrentQueue<string>();
+        Start(filter: name =>
+        {
+            asked.Enqueue(name);
+            return name != "copy" || _released.Task.IsCompleted;
+        });
+        backup.Position = 0;
+        var report = await _node.RestoreAsync(backup, new RestoreOptions { Tenants = ["a"], As = "copy" });
+        Assert.StartsWith("Tenant copy has a copy of the queues of a.", Assert.Single(report.Notices), StringComparison.Ordinal);
+        await UntilAsync(() => asked.Contains("copy"));
+        await SendAndAwaitAsync("a", "2");
+        Assert.Equal(0, (await Queue("copy").PeekAsync().SingleAsync()).Attempts);
+        _released.SetResult();
+        await SendAndAwaitAsync("copy", "3");
+        Assert.Equal(["a 1", "a 2", "copy 1", "copy 3"], _begun.Order(StringComparer.Ordinal));
+    }
+
+    [ApiFact]
+    public async Task A_filter_stops_a_backlog_and_its_exception_delays_only_that_tenant()
+    {
+        await CreateAsync("a", "1", "2");
+        await CreateAsync("b", "1");
+        Start(concurrency: 1, name => name switch
+        {
+            "a" => !_begun.Contains("a 1"),
+            "b" when !_released.Task.IsCompleted => throw new InvalidOperationException("no plan"),
+            _ => true,
+        });
+        await UntilAsync(() => Tenants.Context.Problems.List().Any(p => p.Reason == "tenant b: no plan"));
+        await UntilAsync(() => _begun.Contains("a 1"));
+        await SendAndAwaitAsync("default", "1");
+        _released.SetResult();
+        await AwaitEmptyAsync("b");
+        Assert.Equal(["a 1", "default 1", "b 1"], _begun);
+    }
+
+    [ApiFact]
     public async Task The_pool_follows_a_tenant_into_a_new_group_and_through_a_split()
     {
         await CreateAsync("a");
@@ -252,8 +294,11 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
         return holders;
     }
 
-    private void Start(int concurrency = 4) => _pool = Tenants.ProcessAsync(
-        "work", HandleAsync, new() { Concurrency = concurrency, Queue = new() { MaxAttempts = 1, LeaseTime = TimeSpan.FromHours(1) } }, _stop.Token);
+    private void Start(int concurrency = 4, Func<string, bool>? filter = null) => _pool = Tenants.ProcessAsync(
+        "work",
+        HandleAsync,
+        new() { Concurrency = concurrency, TenantFilter = filter, Queue = new() { MaxAttempts = 1, LeaseTime = TimeSpan.FromHours(1) } },
+        _stop.Token);
 
     private async Task HandleAsync(QueueMessage<string> message, CurrentTenant current, CancellationToken stop)
     {
