@@ -1,0 +1,145 @@
+using Lua;
+using Lua.Runtime;
+
+namespace RaftKv.Redis.Scripts.Interpreter;
+
+/// <summary>
+/// Replaces the instructions that LuaCSharp runs without a bound, or unlike Lua 5.1, with calls of <see cref="LuaOperators"/>.
+/// The instruction set is that of Lua 5.2. ScriptLanguageTests and ScriptLimitTests have a case for each replacement.
+/// </summary>
+internal sealed class BytecodeRewriter
+{
+    // LuaCSharp moves the frame of a variadic metamethod down by one slot for each parameter beyond its two arguments, even out of the stack.
+    // Further parameters are therefore passed as variable arguments.
+    private const int MaxVariadicParameters = 2;
+    private const int SpareRegisters = 3;
+
+    private readonly Prototype _source;
+    private readonly List<Instruction> _code;
+    private readonly List<LuaValue> _constants;
+    private readonly int _movedParameters;
+    private readonly bool _hasEqualityMethod;
+
+    private BytecodeRewriter(Prototype source, bool hasEqualityMethod)
+    {
+        _hasEqualityMethod = hasEqualityMethod;
+        (_source, _code, _constants) = (source, new(source.Code.Length), [.. source.Constants]);
+        _movedParameters = source.HasVariableArguments ? Math.Max(0, source.ParameterCount - MaxVariadicParameters) : 0;
+    }
+
+    /// <summary>The first register that the original code does not use.</summary>
+    private int Spare => _source.MaxStackSize;
+
+    /// <param name="hasEqualityMethod">True if the script mentions <c>__eq</c>. Other scripts keep the faster comparison.</param>
+    /// <exception cref="FormatException">A function is too large.</exception>
+    public static Prototype Rewrite(Prototype source, bool hasEqualityMethod) => new BytecodeRewriter(source, hasEqualityMethod).Build();
+
+    private Prototype Build()
+    {
+        if (_movedParameters > 0)
+            Emit(OpCode.VarArg, MaxVariadicParameters, _movedParameters + 1);
+        var old = _source.Code;
+        var starts = new int[old.Length + 1];
+        for (var i = 0; i < old.Length; i++)
+        {
+            starts[i] = _code.Count;
+            Translate(old[i]);
+            if (_code.Count > Instruction.MaxArgSBx || Spare + SpareRegisters > Instruction.MaxArgA)
+                throw new FormatException("function or expression too complex");
+        }
+        starts[^1] = _code.Count;
+
+        var lines = new int[_code.Count];
+        for (var i = 0; i < old.Length; i++)
+        {
+            lines.AsSpan(starts[i]..starts[i + 1]).Fill(_source.LineInfo[i]);
+            if (old[i].OpCode is OpCode.Jmp or OpCode.ForPrep or OpCode.ForLoop or OpCode.TForLoop)
+                _code[starts[i]] = old[i] with { SBx = starts[i + 1 + old[i].SBx] - starts[i + 1] };
+        }
+        var locals = _source.LocalVariables.ToArray();
+        foreach (ref var local in locals.AsSpan())
+            (local.StartPc, local.EndPc) = (starts[local.StartPc], starts[local.EndPc]);
+        var children = Array.ConvertAll(_source.ChildPrototypes.ToArray(), child => Rewrite(child, _hasEqualityMethod));
+
+        // After an __index function has waited, the interpreter reads the register with the number of the table's upvalue, unchecked.
+        var registers = Spare + SpareRegisters + _source.UpValues.Length;
+        return new(_source.ChunkName, _source.LineDefined, _source.LastLineDefined, _source.ParameterCount - _movedParameters, registers,
+            _source.HasVariableArguments, [.. _constants], [.. _code], children, lines, locals, _source.UpValues.ToArray());
+    }
+
+    private void Translate(Instruction instruction)
+    {
+        var (a, b, c) = (instruction.A, instruction.B, instruction.C);
+        switch (instruction.OpCode)
+        {
+            case OpCode.Concat:
+                Emit(OpCode.Move, c + 1, b);
+                Call(LuaOperators.Concat, b, c - b + 1, 1);
+                Emit(OpCode.Move, a, b);
+                break;
+            case OpCode.Len:
+                Emit(OpCode.Move, Spare + 1, b);
+                Call(LuaOperators.Length, Spare, 1, 1);
+                Emit(OpCode.Move, a, Spare);
+                break;
+            case OpCode.SetTable or OpCode.SetTabUp when !IsStringConstant(b):
+                Emit(instruction.OpCode == OpCode.SetTable ? OpCode.Move : OpCode.GetUpVal, Spare + 1, a);
+                CopyOperand(Spare + 2, b);
+                Call(LuaOperators.ReserveSlot, Spare, 2, 0);
+                _code.Add(instruction);
+                break;
+            case OpCode.Eq when _hasEqualityMethod:
+                CopyOperand(Spare + 1, b);
+                CopyOperand(Spare + 2, c);
+                Call(LuaOperators.Equal, Spare, 2, 1);
+                Emit(OpCode.Test, Spare, 0, a);
+                break;
+            case OpCode.VarArg:
+                // A single value can go to a local variable, and a call there would overwrite the later ones.
+                var target = b == 2 ? Spare : a;
+                Load(target + 1, _movedParameters);
+                Call(LuaOperators.VariableArguments, target, 1, b - 1);
+                if (b == 2)
+                    Emit(OpCode.Move, a, target);
+                break;
+            case OpCode.Self:
+                // The original loses the object if an __index function supplies the method.
+                Emit(OpCode.Move, a + 1, b);
+                Emit(OpCode.GetTable, a, a + 1, c);
+                break;
+            case OpCode.TailCall:
+                // The caller's frame stays, so that an error in "return redis.call(...)" has a line.
+                Emit(OpCode.Call, a, b);
+                break;
+            default:
+                _code.Add(instruction);
+                break;
+        }
+    }
+
+    private bool IsStringConstant(int operand) =>
+        Instruction.IsConstant(operand) && _constants[Instruction.ConstantIndex(operand)].Type == LuaValueType.String;
+
+    private void CopyOperand(int register, int operand) => _code.Add(Instruction.IsConstant(operand)
+        ? Instruction.LoadK((byte)register, (uint)Instruction.ConstantIndex(operand))
+        : Instruction.Move((byte)register, (ushort)operand));
+
+    private void Call(LuaFunction function, int register, int arguments, int results)
+    {
+        Load(register, function);
+        Emit(OpCode.Call, register, arguments + 1, results + 1);
+    }
+
+    private void Load(int register, LuaValue constant)
+    {
+        var index = _constants.IndexOf(constant, _source.Constants.Length);
+        if (index < 0)
+        {
+            index = _constants.Count;
+            _constants.Add(constant);
+        }
+        _code.Add(Instruction.LoadK((byte)register, (uint)index));
+    }
+
+    private void Emit(OpCode code, int a, int b, int c = 0) => _code.Add(new() { OpCode = code, A = a, B = b, C = c });
+}

@@ -1,0 +1,92 @@
+using Lua;
+
+namespace RaftKv.Redis.Scripts.Interpreter;
+
+/// <summary>The functions that <see cref="BytecodeRewriter"/> puts in place of instructions. A script cannot name them.</summary>
+internal static class LuaOperators
+{
+    /// <summary>The operator <c>..</c>, which reserves its result first. The first operand is the last argument.</summary>
+    public static readonly LuaFunction Concat = NativeFunction.CreateWaiting("..", call =>
+    {
+        var operands = call.Arguments;
+        var first = operands[^1];
+        operands[..^1].CopyTo(operands[1..]);
+        operands[0] = first;
+        return Join(call.Run, operands) is { } text ? new(call.Return(text)) : ConcatInPairsAsync(call);
+    });
+
+    /// <summary>The operator <c>#</c>. That of LuaCSharp reads the whole table.</summary>
+    public static readonly LuaFunction Length = NativeFunction.Create("#", call => call.Return(
+        call[0].TryRead(out string text) ? text.Length
+        : call[0].TryRead(out LuaTable table) ? table.Length()
+        : throw call.Run.Error($"attempt to get length of a {call[0].TypeName()} value")));
+
+    /// <summary>The operator <c>==</c>. That of LuaCSharp calls <c>__eq</c> even to compare a table with nil.</summary>
+    public static readonly LuaFunction Equal = NativeFunction.CreateWaiting("==", async call => call.Return(call[0] == call[1]
+        || (call[0].Metamethod("__eq") is { } method && method == call[1].Metamethod("__eq")
+            && (await call.Run.CallAsync(method, call[0], call[1])).ToBoolean())));
+
+    /// <summary>Precedes an assignment to a table. Each of <c>t[9]</c>, <c>t[17]</c>, <c>t[33]</c> and so on doubles the table.</summary>
+    public static readonly LuaFunction ReserveSlot = NativeFunction.Create("[]", call =>
+    {
+        const int MaxChain = 100;
+        var target = call[0];
+        for (var i = 0; i < MaxChain && target.TryRead(out LuaTable table); i++)
+        {
+            call.Run.Budget.Reserve(table.GrowthFor(call[1]));
+            target = table.Metatable?["__newindex"] ?? default;
+        }
+        return call.Return();
+    });
+
+    /// <summary>The expression <c>...</c>, without as many first values as the argument says. That of LuaCSharp can add stale registers.</summary>
+    public static readonly LuaFunction VariableArguments = NativeFunction.Create("...", call =>
+    {
+        var caller = call.Run.State.GetCallStackFrames()[^2];
+        var count = Math.Max(0, caller.VariableArgumentCount - call.Integer(0));
+        call.Run.ReserveResults(count);
+        return call.Return(call.Run.State.Stack.AsSpan().Slice(caller.Base - count, count));
+    });
+
+    private static string? Join(ScriptRun run, Span<LuaValue> operands)
+    {
+        foreach (var operand in operands)
+        {
+            if (!operand.IsText())
+                return null;
+        }
+        var length = 0L;
+        foreach (ref var operand in operands)
+        {
+            var text = operand.AsText()!;
+            length += text.Length;
+            operand = text;
+        }
+        run.Budget.ReserveText(length);
+        return string.Create((int)length, operands, static (rest, parts) =>
+        {
+            foreach (var part in parts)
+            {
+                var text = part.Read<string>();
+                text.CopyTo(rest);
+                rest = rest[text.Length..];
+            }
+        });
+    }
+
+    private static async ValueTask<int> ConcatInPairsAsync(NativeCall call)
+    {
+        var right = call[call.Count - 1];
+        for (var i = call.Count - 2; i >= 0; i--)
+        {
+            var left = call[i];
+            if (Join(call.Run, [left, right]) is { } text)
+                right = text;
+            else if ((left.Metamethod("__concat") ?? right.Metamethod("__concat")) is { } method)
+                right = await call.Run.CallAsync(method, left, right);
+            else
+                throw call.Run.Error($"attempt to concatenate a {(left.IsText() ? right : left).TypeName()} value");
+        }
+        return call.Return(right);
+    }
+}

@@ -1,0 +1,115 @@
+using System.Numerics;
+using System.Text;
+using Lua;
+
+namespace RaftKv.Redis.Scripts.Interpreter;
+
+/// <summary>Reads and allocates Lua values. A string holds one byte in each char.</summary>
+internal static class LuaValues
+{
+    /// <summary>Bytes of a value in an array or on the stack.</summary>
+    public const int SlotBytes = 24;
+
+    public const int MaxPrintable = 1024;
+
+    private const int FieldBytes = 56;
+    private static readonly string[] SingleBytes = [.. Enumerable.Range(0, 256).Select(code => ((char)code).ToString())];
+
+    public static bool IsNil(this LuaValue value) => value.Type == LuaValueType.Nil;
+
+    public static bool IsText(this LuaValue value) => value.Type is LuaValueType.String or LuaValueType.Number;
+
+    public static string TypeName(this LuaValue value) => value.Type == LuaValueType.LightUserData ? "userdata" : value.TypeToString();
+
+    /// <summary>Returns the text of a string or a number, or null.</summary>
+    public static string? AsText(this LuaValue value) =>
+        value.TryRead(out string text) ? text : value.Type == LuaValueType.Number ? LuaNumbers.Format(value.Read<double>()) : null;
+
+    public static double? AsNumber(this LuaValue value, ScriptBudget budget)
+    {
+        if (!value.TryRead(out string text))
+            return value.Type == LuaValueType.Number ? value.Read<double>() : null;
+        budget.Spend(text.Length);
+        return LuaNumbers.Parse(text);
+    }
+
+    /// <summary>Returns the value if it is a positive integer, or 0.</summary>
+    public static int AsIndex(this LuaValue value) => value.TryRead(out int index) && index > 0 ? index : 0;
+
+    /// <summary>Returns the result of <c>tostring</c> for a value without a metamethod.</summary>
+    public static string Describe(this LuaValue value) => value.AsText()
+        ?? (value.Type is LuaValueType.Nil or LuaValueType.Boolean ? value.ToString() : $"{value.TypeName()}: 0x{value.GetHashCode():x8}");
+
+    public static LuaValue? Metamethod(this LuaValue value, string name) =>
+        value.TryRead(out LuaTable table) && table.Metatable is { } metatable && metatable.TryGetValue(name, out var method)
+            ? method
+            : default(LuaValue?);
+
+    /// <summary>Shortens a script's text for a message, and replaces all but printable ASCII.</summary>
+    public static string Printable(string text) => new([.. text.Take(MaxPrintable).Select(c => c is >= ' ' and <= '~' ? c : '?')]);
+
+    /// <summary>Returns an index whose value is followed by nil, or 0, by binary search.</summary>
+    public static int Length(this LuaTable table)
+    {
+        long present = 0, absent = table.GetArraySpan().Length;
+        if (absent == 0 || !table[absent].IsNil())
+        {
+            for (present = absent++; absent < int.MaxValue / 2 && !table[absent].IsNil(); absent *= 2)
+                present = absent;
+        }
+        while (absent - present > 1)
+        {
+            var middle = (present + absent) / 2;
+            (present, absent) = table[middle].IsNil() ? (present, middle) : (middle, absent);
+        }
+        return (int)present;
+    }
+
+    /// <summary>Estimates the bytes that an assignment allocates. Both parts of a table double when they are full.</summary>
+    public static long GrowthFor(this LuaTable table, LuaValue key)
+    {
+        const int MaxArrayGap = 4096, SmallCount = 256;
+        var (index, slots) = (key.AsIndex(), table.GetArraySpan().Length);
+        if (index > 0 && index <= slots + Math.Min(slots, MaxArrayGap))
+            return index <= slots ? 0 : (long)BitOperations.RoundUpToPowerOf2((uint)index) * SlotBytes;
+        var fields = table.HashMapCount;
+        return fields >= SmallCount && BitOperations.IsPow2(fields) && !table.TryGetValue(key, out _) ? 2L * fields * FieldBytes : 0;
+    }
+
+    /// <summary>Assigns a value without metamethods.</summary>
+    public static void Set(this ScriptRun run, LuaTable table, LuaValue key, LuaValue value)
+    {
+        if (key.IsNil() || (key.Type == LuaValueType.Number && double.IsNaN(key.Read<double>())))
+            throw run.Error(key.IsNil() ? "table index is nil" : "table index is NaN");
+        run.Budget.Reserve(table.GrowthFor(key));
+        run.Budget.Spend(16);
+        table[key] = value;
+    }
+
+    public static LuaTable NewTable(this ScriptBudget budget, int slots, int fields)
+    {
+        budget.Reserve((long)slots * SlotBytes + (long)BitOperations.RoundUpToPowerOf2((uint)fields) * FieldBytes);
+
+        // LuaCSharp ignores a capacity of 1.
+        return new(slots == 1 ? 2 : slots, fields);
+    }
+
+    public static string NewText(this ScriptBudget budget, ReadOnlySpan<byte> bytes)
+    {
+        budget.ReserveText(bytes.Length);
+        return bytes.Length == 1 ? SingleBytes[bytes[0]] : Encoding.Latin1.GetString(bytes);
+    }
+
+    public static string NewText(this ScriptBudget budget, ReadOnlySpan<char> text)
+    {
+        budget.ReserveText(text.Length);
+        return text.Length == 1 ? SingleBytes[(byte)text[0]] : new(text);
+    }
+
+    public static byte[] NewBytes(this ScriptBudget budget, string text)
+    {
+        budget.Reserve(text.Length);
+        budget.Spend(text.Length);
+        return Encoding.Latin1.GetBytes(text);
+    }
+}

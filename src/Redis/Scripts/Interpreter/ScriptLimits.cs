@@ -1,0 +1,16 @@
+namespace RaftKv.Redis.Scripts.Interpreter;
+
+/// <summary>The limits of one run.</summary>
+internal sealed record ScriptLimits
+{
+    /// <summary>Bytes that a run allocates before its first call of <see cref="IScriptHost.TryReserve"/>.</summary>
+    public const int InitialBytes = 64 * 1024;
+
+    /// <summary>Maximum time in the interpreter. Waits for commands and for a thread do not count.</summary>
+    public TimeSpan Time { get; init; } = TimeSpan.FromSeconds(2);
+
+    /// <summary>Maximum sum of the run's allocations, including its arguments, its garbage and its reply.</summary>
+    public long MemoryBytes { get; init; } = 64 << 20;
+
+    public TimeProvider Clock { get; init; } = TimeProvider.System;
+}
