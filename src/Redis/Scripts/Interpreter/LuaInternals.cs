@@ -11,6 +11,7 @@ internal static class LuaInternals
 {
     // Each static pool of LuaCSharp holds 64 objects. An attempt to take one fails while another thread uses the pool.
     private const int PoolAttempts = 80;
+    private const string DictionaryType = "Lua.Internal.LuaValueDictionary, Lua";
 
     private static readonly LuaPlatform NoPlatform = new(null!, null!, null!, TimeProvider.System);
     private static readonly string UnfinishedSource = string.Concat(Enumerable.Repeat("function f() end ", PoolAttempts))
@@ -32,6 +33,9 @@ internal static class LuaInternals
     /// <summary>Detaches closures from the stack above a slot. After an error, LuaCSharp does so only for the innermost function.</summary>
     [UnsafeAccessor(UnsafeAccessorKind.Method)]
     public static extern void CloseUpValues(LuaState state, int frameBase);
+
+    /// <summary>Returns the occupied entries of a table's hash part. A key whose value is nil keeps its entry.</summary>
+    public static int UsedFields(LuaTable table) => CountOf(DictionaryOf(table));
 
     /// <summary>Frees the values of ended runs, to which pooled call contexts still refer. A call that never ends takes one context away.</summary>
     public static void EmptyCallPool()
@@ -58,4 +62,11 @@ internal static class LuaInternals
             // A failed compilation does not return its buffers.
         }
     }
+
+    [UnsafeAccessor(UnsafeAccessorKind.Method, Name = "get_Dictionary")]
+    [return: UnsafeAccessorType(DictionaryType)]
+    private static extern object DictionaryOf(LuaTable table);
+
+    [UnsafeAccessor(UnsafeAccessorKind.Method, Name = "get_Count")]
+    private static extern int CountOf([UnsafeAccessorType(DictionaryType)] object dictionary);
 }

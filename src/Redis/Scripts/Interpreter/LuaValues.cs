@@ -72,7 +72,7 @@ internal static class LuaValues
         var (index, slots) = (key.AsIndex(), table.GetArraySpan().Length);
         if (index > 0 && index <= slots + Math.Min(slots, MaxArrayGap))
             return index <= slots ? 0 : (long)BitOperations.RoundUpToPowerOf2((uint)index) * SlotBytes;
-        var fields = table.HashMapCount;
+        var fields = LuaInternals.UsedFields(table);
         return fields >= SmallCount && BitOperations.IsPow2(fields) && !table.TryGetValue(key, out _) ? 2L * fields * FieldBytes : 0;
     }
 

@@ -1,3 +1,4 @@
+using System.Buffers;
 using Lua;
 
 namespace RaftKv.Redis.Scripts.Interpreter;
@@ -5,11 +6,13 @@ namespace RaftKv.Redis.Scripts.Interpreter;
 /// <summary>The functions of the library <c>string</c> that search.</summary>
 internal static class PatternFunctions
 {
+    private static readonly SearchValues<char> Special = SearchValues.Create("^$*+?.([%-");
+
     public static async ValueTask<int> FindAsync(NativeCall call)
     {
         var (text, sought) = (call.Text(0), call.Text(1));
         var start = StringFunctions.OffsetOf(text, call.Integer(2, 1));
-        if (call[3].ToBoolean() || sought.AsSpan().IndexOfAny("^$*+?.([%-") < 0)
+        if (call[3].ToBoolean() || sought.AsSpan().IndexOfAny(Special) < 0)
         {
             var at = await IndexOfAsync(call.Run, text, sought, start);
             return at < 0 ? call.Return(LuaValue.Nil) : call.Return(at + 1, at + sought.Length);

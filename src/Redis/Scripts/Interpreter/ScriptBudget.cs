@@ -8,7 +8,7 @@ namespace RaftKv.Redis.Scripts.Interpreter;
 /// </summary>
 internal sealed class ScriptBudget(LuaState state, IScriptHost host, ScriptLimits limits, CancellationToken cancellation)
 {
-    private const int MaxFrames = 10_000, StepsPerCheck = 4096, CharsPerCheck = 1 << 20;
+    private const int MaxFrames = 10_000, StepsPerCheck = 4096, CharsPerCheck = 1 << 20, MaxTextLength = 8 << 20;
     private static readonly TimeSpan Turn = TimeSpan.FromMilliseconds(1);
 
     private static readonly LuaFunction Hook = NativeFunction.CreateWaiting("hook", call =>
@@ -71,6 +71,8 @@ internal sealed class ScriptBudget(LuaState state, IScriptHost host, ScriptLimit
 
     public void ReserveText(long length)
     {
+        if (length > MaxTextLength)
+            throw new ScriptLimitException($"OOM Script exceeded its limit of {MaxTextLength} bytes in a string");
         Reserve(2 * length);
         ExpectText(length);
         Spend(length);

@@ -91,7 +91,10 @@ internal sealed partial class ScriptRun : IValueTaskSource<int>
         finally
         {
             if (Budget.Allocated + _script.Size > SmallRunBytes)
+            {
+                State.Stack.Clear();
                 LuaInternals.EmptyCallPool();
+            }
             else if (!State.IsRunning)
                 State.Dispose();
         }

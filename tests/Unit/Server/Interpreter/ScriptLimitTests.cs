@@ -1,0 +1,146 @@
+using RaftKv.Redis.Scripts.Interpreter;
+
+namespace RaftKv.Tests.Unit.Server.Interpreter;
+
+public sealed class ScriptLimitTests
+{
+    [Theory]
+    [InlineData("while true do end")]
+    [InlineData("while true do pcall(function() while true do end end) end")]
+    [InlineData("xpcall(error, function() while true do end end)")]
+    [InlineData("while true do redis.pcall('ping') end")]
+    [InlineData("return pcall(string.find, ('a'):rep(30000), ('a*'):rep(12) .. 'b')")]
+    [InlineData("return ('a'):rep(3000):gsub('.-.-.-.-b', '')")]
+    [InlineData("return ('('):rep(300000):match('%b()')")]
+    [InlineData("table.sort({1, 2}, function() while true do end end)")]
+    [InlineData("local o = setmetatable({}, {__lt = pcall, __call = function() while true do end end}) while true do local _ = o < o end")]
+    [InlineData("return 'a' .. setmetatable({}, {__concat = function() while true do end end})")]
+    [InlineData("loadstring('while true do end')()")]
+    public Task Endless_work_ends_at_the_time_limit(string source) =>
+        AssertLimitAsync(new() { Tick = TimeSpan.FromMicroseconds(300) }, source, "-ERR Script exceeded its time limit of 100 ms");
+
+    [Theory]
+    [InlineData("local s = 'x' while true do s = s .. s end")]
+    [InlineData("local a = ('x'):rep(1e6) return loadstring('local a = ... return a' .. ('..a'):rep(150))(a)")]
+    [InlineData("return pcall(string.rep, 'abc', 1e15)")]
+    [InlineData("local t = {} for i = 1, 1e9 do t[i] = i end")]
+    [InlineData("local t = {} for i = 1, 1e9 do t[-i] = i end")]
+    [InlineData("local t while true do t = {next = t} end")]
+    [InlineData("local s = 'local t = {1}' for i = 3, 23 do s = s .. ' t[' .. 2 ^ i + 1 .. '] = 1' end loadstring(s)()")]
+    [InlineData("local t = setmetatable({}, {__newindex = {1, 2}}) t[8] = 1 for i = 3, 23 do t[2 ^ i + 1] = 1 end")]
+    [InlineData("local t, a = {}, ('x'):rep(1e6) for i = 1, 999 do t[i] = a end return table.concat(t)")]
+    [InlineData("local t, a = {}, ('x'):rep(1e6) for i = 1, 999 do t[i] = a end redis.call('echo', unpack(t))")]
+    [InlineData("local t, a = {}, ('x'):rep(1e6) for i = 1, 999 do t[i] = a end return ('%s'):rep(999):format(unpack(t))")]
+    [InlineData("local a = ('x'):rep(1e5) return a:gsub('.', function() return a end)")]
+    [InlineData("local t = {} t[1] = t t[2] = t return t")]
+    [InlineData("local t = {} for i = 1, 60 do t = {t, t} end return cjson.encode(t)")]
+    [InlineData("local t = {} for i = 1, 99 do t[i] = t end return cmsgpack.pack(t)")]
+    [InlineData("return cjson.decode('[' .. ('[1],'):rep(4e5) .. '1]')")]
+    [InlineData("return cmsgpack.unpack(('\\220\\255\\255'):rep(1e5))")]
+    [InlineData("table.insert({1}, -2e9, 1)")]
+    [InlineData("while true do loadstring('return 1') end")]
+    public async Task A_growing_script_ends_close_to_its_reservation(string source)
+    {
+        var host = new FakeScriptHost();
+        await AssertLimitAsync(host, source, "-OOM Script exceeded its");
+        Assert.InRange(host.Allocated, 0, host.Reserved + (1 << 20));
+    }
+
+    [Theory]
+    [InlineData("local function f() return 1 + f() end f()")]
+    [InlineData("local function f() return f() end f()")]
+    [InlineData("local function f() pcall(f) end f()")]
+    [InlineData("local function f() xpcall(error, f) end f()")]
+    [InlineData("local function f() ('a'):gsub('a', f) end f()")]
+    [InlineData("local t = {} for i = 1, 5000 do t[i] = pcall end pcall(unpack(t))")]
+    [InlineData("return setmetatable({}, {__index = function(t, k) return t[k] end}).x")]
+    [InlineData("return tostring(setmetatable({}, {__tostring = tostring}))")]
+    [InlineData("return setmetatable({}, {__concat = function(a, b) return a .. b end}) .. 1")]
+    public Task Endless_recursion_ends_at_the_depth_limit(string source) =>
+        AssertLimitAsync(new(), source, "-ERR Script exceeded its limit of nested calls");
+
+    [Fact]
+    public Task A_refused_reservation_ends_the_run() =>
+        AssertLimitAsync(new() { FreeBytes = 1 << 20 }, "pcall(string.rep, 'x', 1e6)", "-OOM Script needs more memory");
+
+    [Fact]
+    public async Task A_cyclic_reply_ends_with_an_error() => Assert.EndsWith("*1|-ERR reached lua stack limit",
+        await new FakeScriptHost().RunAsync("local t = {} t[1] = t return t"), StringComparison.Ordinal);
+
+    [Fact]
+    public async Task A_script_cannot_catch_its_cancellation()
+    {
+        using var cancellation = new CancellationTokenSource();
+        var host = new FakeScriptHost { Answer = Cancel };
+        await Assert.ThrowsAsync<OperationCanceledException>(() =>
+            host.RunAsync("while true do pcall(redis.pcall, 'ping') end", cancellation: cancellation.Token));
+
+        string Cancel(string[] command)
+        {
+            cancellation.Cancel();
+            return "+OK";
+        }
+    }
+
+    [Fact]
+    public Task A_script_cannot_catch_an_exception_of_its_host() => Assert.ThrowsAsync<TimeoutException>(() =>
+        new FakeScriptHost { Answer = _ => throw new TimeoutException() }.RunAsync("pcall(redis.pcall, 'ping')"));
+
+    [Theory]
+    [InlineData("while true do end")]
+    [InlineData("string.find(('a'):rep(300), ('a*'):rep(12) .. 'b')")]
+    public async Task An_endless_script_gives_its_thread_back(string source)
+    {
+        using var cancellation = new CancellationTokenSource();
+        var host = new FakeScriptHost { Tick = TimeSpan.FromMicroseconds(300), Time = TimeSpan.MaxValue };
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => Task.Run(() =>
+        {
+            var run = host.RunAsync(source, cancellation: cancellation.Token);
+            cancellation.Cancel();
+            return run;
+        }));
+    }
+
+    [Theory]
+    [InlineData("(", 100_000, "too many")]
+    [InlineData("{", 100_000, "too many")]
+    [InlineData("a or ", 50_000, "more than 4000")]
+    [InlineData(" ", CompiledScript.MaxSourceBytes, "longer than 262144 bytes")]
+    public void An_excessive_source_is_refused(string part, int count, string reason)
+    {
+        Assert.Null(LuaCompiler.Compile($"return {string.Concat(Enumerable.Repeat(part, count))} 1", new CompilerClock(false), out var error));
+        Assert.Contains(reason, error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_late_compilation_is_stopped()
+    {
+        Assert.Null(LuaCompiler.Compile("return 1".PadRight(10_000), new CompilerClock(true), out var error));
+        Assert.Equal("user_script: compiling took longer than 1 s", error);
+    }
+
+    [Fact]
+    public async Task The_log_gets_few_short_and_printable_lines()
+    {
+        var host = new FakeScriptHost();
+        await host.RunAsync(@"for i = 1, 99 do redis.log(redis.LOG_WARNING, 1, ('\n'):rep(5000)) end");
+        Assert.Equal(Enumerable.Repeat("1 ".PadRight(1024, '?'), 16), host.Lines);
+    }
+
+    private static async Task AssertLimitAsync(FakeScriptHost host, string source, string reply)
+    {
+        Assert.StartsWith(reply, await host.RunAsync(source), StringComparison.Ordinal);
+        Assert.Equal(ScriptEnd.ExceededLimit, host.End);
+    }
+
+    /// <summary>A clock whose timers fire at once or never.</summary>
+    private sealed class CompilerClock(bool isLate) : TimeProvider
+    {
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
+        {
+            if (isLate)
+                callback(state);
+            return base.CreateTimer(callback, state, Timeout.InfiniteTimeSpan, period);
+        }
+    }
+}
