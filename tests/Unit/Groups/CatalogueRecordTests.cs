@@ -53,6 +53,9 @@ public sealed class CatalogueRecordTests
             new CommandsRecord([new(1, ["a"])]).Write(),
             json => CommandsRecord.Read(json) is var record
                 ? (record with { Members = [.. record.Members.Select(m => m with { Names = [] })] }).Write() : []),
+        [typeof(BackupsRecord)] = (
+            new BackupsRecord([new("n1", default) { Newest = new(default, default) }], new(default, default)).Write(),
+            json => BackupsRecord.Read(json) is var record ? record.With(record.Archives[0] with { IsWriter = true }).Write() : []),
         [typeof(MembersRecord)] = (
             new MembersRecord(2, [new(1, "n1", "a:1")], [new(2, "n2", "a:2")]).Write(),
             json => MembersRecord.Read(json) is var record

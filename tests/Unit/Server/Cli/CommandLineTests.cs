@@ -70,7 +70,7 @@ public sealed class CommandLineTests
     [InlineData("serve --id", "Required argument missing for option: '--id'.")]
     [InlineData("completion tcsh", "SHELL is 'tcsh'; allowed: bash, zsh, fish, pwsh")]
     [InlineData("bogus", "'bogus' is not a command; allowed are: serve, dev, config, status, top, cluster, node, backup, recover, restore, "
-        + "key, doctor, group, tenant, token, audit, lock, lease, txn, kv, queue, slo, completion; see --help")]
+        + "export, import, key, doctor, group, tenant, token, audit, lock, lease, txn, kv, queue, slo, completion; see --help")]
     [InlineData("slo --target 100", "--target is '100'; allowed: a percentage above 0 and below 100, such as 99.99")]
     [InlineData("slo --target 99,9", "--target is '99,9'; allowed: a percentage above 0 and below 100, such as 99.99")]
     [InlineData("txn", "the transaction is empty; add --then with " + TransactionText.Operations)]
@@ -557,7 +557,7 @@ public sealed class CommandLineTests
         Assert.InRange(examples.Count, 7, 100);
         foreach (var example in examples)
         {
-            string[] words = [.. CommandLineParser.SplitCommandLine(example.Split('|')[0]).Skip(1)];
+            string[] words = [.. CommandLineParser.SplitCommandLine(example.Split(["|", " > "], StringSplitOptions.None)[0]).Skip(1)];
             var parsed = CommandLineRoot.Create().Parse(words);
             Assert.Empty(parsed.Errors);
             using var file = new TemporaryFile($$"""{ "id": "n1", "data": "data/n1", "cluster": "{{Three}}" }""");
@@ -575,7 +575,7 @@ public sealed class CommandLineTests
                         or "--group" or "--index" or "--max-bytes" or "--dry-run" or "--weight" or "--ttl" or "--in-doubt" or "--ports"
                         or "--target" or "--once" or "--tenant" or "--as" or "--at" or "--rate" or "--key-file"
                         or "--name" or "--role" or "--expires" or "--since" or "--action" or "--dead" or "--cluster-secret"
-                        or "--replace" or "--reverse" or "--limit" or "--values" => settings,
+                        or "--replace" or "--reverse" or "--limit" or "--values" or "--backup" or "--prefix" => settings,
                     _ => throw new InvalidOperationException($"the example '{example}' has a flag that this test does not know"),
                 };
             }
