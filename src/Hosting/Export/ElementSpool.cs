@@ -1,45 +1,77 @@
 using System.Runtime.InteropServices;
+using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.State.Commands.Queues;
 
 namespace RaftKv.Hosting.Export;
 
-/// <summary>Keeps elements in memory, and many in a temporary file that does not outlive the process. All additions precede the reads.</summary>
-internal sealed class ElementSpool : IElementSpool, IDisposable
+/// <summary>Keeps the first elements in memory, and the others in a file that does not outlive the process. Additions precede all reads.</summary>
+/// <remarks>Invariant: the file is encrypted, with a key that is never stored (<c>SpoolTests</c>).</remarks>
+/// <param name="createFile">Replaces the temporary file in tests.</param>
+internal sealed class ElementSpool(Func<Stream>? createFile = null) : IElementSpool, IDisposable
 {
     private const int MaxMemory = 4 << 20;
 
-    private Stream _stream = new MemoryStream();
+    private readonly MemoryStream _memory = new();
+    private Stream? _file;
 
     public long Length { get; private set; }
 
+    private FileCipher Cipher => field ??= DataKey.Create().CreateCipher(FileCipher.CreateSalt());
+
     public void Add(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value)
     {
-        if (_stream is MemoryStream memory && Length + value.Length > MaxMemory)
-        {
-            _stream = PhysicalFileSystem.CreateUnnamed(null);
-            memory.WriteTo(_stream);
-        }
-
-        _stream.Write(MemoryMarshal.AsBytes<int>([name.Length, value.Length]));
-        _stream.Write(name);
-        _stream.Write(value);
-        Length = _stream.Position;
+        AddPiece(name);
+        AddPiece(value);
     }
 
     public IEnumerable<(byte[] Name, byte[] Value)> Read(long first, long behind)
     {
-        for (var lengths = new int[2]; first < behind;)
-        {
-            _stream.Position = first;
-            _stream.ReadExactly(MemoryMarshal.AsBytes(lengths.AsSpan()));
-            var (name, value) = (new byte[lengths[0]], new byte[lengths[1]]);
-            _stream.ReadExactly(name);
-            _stream.ReadExactly(value);
-            first = _stream.Position;
-            yield return (name, value);
-        }
+        while (first < behind)
+            yield return (ReadPiece(ref first), ReadPiece(ref first));
     }
 
-    public void Dispose() => _stream.Dispose();
+    /// <summary>Returns a name or a value, and moves the position behind it.</summary>
+    public byte[] ReadPiece(ref long position)
+    {
+        var (stream, start) = position < _memory.Length ? (_memory, 0) : (_file!, _memory.Length);
+        stream.Position = position - start;
+        Span<int> length = [0];
+        stream.ReadExactly(MemoryMarshal.AsBytes(length));
+        var piece = new byte[length[0]];
+        stream.ReadExactly(piece);
+        if (stream == _file)
+        {
+            Span<byte> seal = stackalloc byte[FileCipher.SealBytes];
+            stream.ReadExactly(seal);
+            if (!Cipher.TryOpen(piece, seal, [], piece))
+                throw new IOException("The temporary file of the export is damaged.");
+        }
+
+        position = start + stream.Position;
+        return piece;
+    }
+
+    public void Dispose()
+    {
+        _memory.Dispose();
+        _file?.Dispose();
+    }
+
+    private void AddPiece(ReadOnlySpan<byte> piece)
+    {
+        if (Length + piece.Length > MaxMemory)
+            _file ??= createFile?.Invoke() ?? PhysicalFileSystem.CreateUnnamed(null);
+        var stream = _file ?? _memory;
+        stream.Write(MemoryMarshal.AsBytes<int>([piece.Length]));
+        stream.Write(_file is null ? piece : Encrypt(piece));
+        Length = _memory.Length + (_file?.Position ?? 0);
+    }
+
+    private byte[] Encrypt(ReadOnlySpan<byte> piece)
+    {
+        var encrypted = new byte[piece.Length + FileCipher.SealBytes];
+        Cipher.Seal(piece, [], encrypted.AsSpan(0, piece.Length), encrypted.AsSpan(piece.Length));
+        return encrypted;
+    }
 }

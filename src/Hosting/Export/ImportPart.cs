@@ -18,13 +18,16 @@ internal enum PartOutcome
 /// <summary>
 /// Lines of one key that are stored at once. A key of several parts has a <i>mark</i> until its last part: a key with the number of stored parts
 /// and a hash of their commands. So a repeated import tells its own half-written key from the application's, and continues it.
+/// Workers can empty a queue, so a complete queue has a <see cref="FinalMark"/> until the import ends.
 /// </summary>
 /// <param name="head">The first line of the key.</param>
 internal sealed class ImportPart(ImportLine head)
 {
     public const int MaxCommands = 500, MaxBytes = 256 << 10;
 
-    private ulong _hash;
+    private const int HashDigits = 16;
+
+    private ulong _hash, _firstHash;
 
     public ImportLine Head => head;
 
@@ -45,13 +48,40 @@ internal sealed class ImportPart(ImportLine head)
 
     /// <summary>The key of the mark, which has the hash tag of the key; null for a string.</summary>
     public byte[]? MarkKey => head.Kind == LineKind.Value ? null
-        : field ??= [.. "~import/"u8, .. head.StoredKeys[0].Take(CommandLimits.NameCeiling)];
+        : field ??= [.. MarkPrefix, .. head.StoredKeys[0].Take(CommandLimits.NameCeiling)];
 
     /// <summary>The mark that the store has before this part; null if it has none.</summary>
     public byte[]? StoredMark { get; set; }
 
     /// <summary>The mark after this part.</summary>
     public byte[] Mark => Encoding.UTF8.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{Number + 1} {_hash:x16}"));
+
+    /// <summary>The mark of a complete queue. It has the hash of the first part, which decides whether a repeated import stores the queue.</summary>
+    public byte[] FinalMark => Encoding.UTF8.GetBytes(string.Create(CultureInfo.InvariantCulture, $"all {_firstHash:x16}"));
+
+    public bool IsQueue => head.Kind == LineKind.Queue;
+
+    private static ReadOnlySpan<byte> MarkPrefix => "~import/"u8;
+
+    public static bool IsMark(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
+        key.StartsWith(MarkPrefix) && value.IndexOf((byte)' ') is > 0 and var space && value.Length == space + 1 + HashDigits;
+
+    /// <summary>
+    /// Sets the outcome from the state of the store. Returns false if the earlier parts are lost. A later part can find another mark, because a
+    /// node goes on with the received lines of an interrupted import while the next one runs.
+    /// </summary>
+    public bool TryDecide(bool keyExists, byte[]? mark, bool overwrites)
+    {
+        var isBegun = mark is not null && !mark.AsSpan().StartsWith("all "u8) && (keyExists || IsQueue);
+        if (Number > 0 && isBegun && mark.AsSpan().SequenceEqual(StoredMark))
+            return true;
+        var outcome = overwrites ? PartOutcome.Stored : isBegun ? PartOutcome.StoredEarlier
+            : keyExists || (IsQueue && FinalMark.AsSpan().SequenceEqual(mark)) ? PartOutcome.Kept : PartOutcome.Stored;
+        if (Number > 0 && outcome == PartOutcome.Stored)
+            return false;
+        (Outcome, StoredMark) = (outcome, mark);
+        return true;
+    }
 
     public void Add(ImportLine line, long firstLine, long lastLine)
     {
@@ -62,6 +92,9 @@ internal sealed class ImportPart(ImportLine head)
             Bytes += command.Length;
             _hash = XxHash3.HashToUInt64(command, unchecked((long)_hash));
         }
+
+        if (Number == 0)
+            _firstHash = _hash;
     }
 
     /// <summary>Returns the next part of the key. This one must be done.</summary>
@@ -70,7 +103,8 @@ internal sealed class ImportPart(ImportLine head)
         var isAtMark = Outcome == PartOutcome.Stored || (Outcome == PartOutcome.StoredEarlier && Mark.AsSpan().SequenceEqual(StoredMark));
         return new(head)
         {
-            Number = Number + 1, _hash = _hash, Outcome = isAtMark ? PartOutcome.Stored : Outcome, StoredMark = isAtMark ? Mark : StoredMark,
+            Number = Number + 1, _hash = _hash, _firstHash = _firstHash,
+            Outcome = isAtMark ? PartOutcome.Stored : Outcome, StoredMark = isAtMark ? Mark : StoredMark,
         };
     }
 }

@@ -37,19 +37,27 @@ internal sealed class ImportWrites(TenantClient client, bool overwrites, Cancell
             return;
         }
 
+        var undecided = parts.FindAll(p => p.Number == 0 && (!overwrites || p.MarkKey is not null));
         while (true)
         {
-            if (parts.FindAll(p => p.Number == 0 && (!overwrites || p.MarkKey is not null)) is [_, ..] first)
-                await PaceAsync(() => InspectAsync(first)).ConfigureAwait(false);
+            if (undecided.Count > 0 && !await PaceAsync(() => InspectAsync(undecided)).ConfigureAwait(false))
+                throw new InvalidDataException("The key was deleted during its import, or another import writes it.");
             if (parts.Exists(p => p is { Outcome: PartOutcome.StoredEarlier, IsLast: true }))
-                throw new InvalidDataException("An interrupted import has begun this key with other lines; delete the key, or overwrite it.");
+                throw new InvalidDataException("An interrupted import has begun this key with other lines; complete it, or overwrite the key.");
             var written = parts.FindAll(p => p.Outcome == PartOutcome.Stored);
             if (written.Count == 0 || await PaceAsync(() => TryWriteAsync(written)).ConfigureAwait(false))
                 return;
-            if (written.Exists(p => p.Number > 0))
-                throw new InvalidDataException("The key was deleted during its import, or another import writes it.");
+            undecided = written;
         }
     }
+
+    public ValueTask<bool> RemoveMarksAsync(byte[][] marks) => PaceAsync(() =>
+    {
+        using var batch = new Batch(client.RentBatch<bool>(OperationKind.Write, null, marks.Length));
+        foreach (var mark in marks)
+            batch.Add(mark, (into, key) => DeleteCommand.Encode(into, key));
+        return TrySendAsync(batch);
+    });
 
     private async Task<bool> PutAsync(TenantTransaction transaction, RecordStore records, List<ImportPart> parts)
     {
@@ -67,7 +75,7 @@ internal sealed class ImportWrites(TenantClient client, bool overwrites, Cancell
         return true;
     }
 
-    /// <summary>Reads which keys and marks exist.</summary>
+    /// <summary>Reads which keys and marks exist. Returns false if a key has lost its earlier parts.</summary>
     private ValueTask<bool> InspectAsync(List<ImportPart> parts)
     {
         using var batch = new Batch(client.Rent<bool>(OperationKind.Read, null));
@@ -84,9 +92,10 @@ internal sealed class ImportWrites(TenantClient client, bool overwrites, Cancell
             foreach (var part in parts)
             {
                 var exists = results.MoveNext() && results.Current.Status != ResultStatus.NotFound;
-                part.StoredMark = part.MarkKey is not null && results.MoveNext() && results.Current.Status == ResultStatus.Ok
+                var stored = part.MarkKey is not null && results.MoveNext() && results.Current.Status == ResultStatus.Ok
                     ? results.Current.Value.ToArray() : null;
-                part.Outcome = overwrites || !exists ? PartOutcome.Stored : part.StoredMark is null ? PartOutcome.Kept : PartOutcome.StoredEarlier;
+                if (!part.TryDecide(exists, stored, overwrites))
+                    return false;
             }
 
             return true;
@@ -99,6 +108,11 @@ internal sealed class ImportWrites(TenantClient client, bool overwrites, Cancell
         using var batch = new Batch(client.RentBatch<bool>(OperationKind.Write, null, parts.Count));
         parts.ForEach(part => AddConditions(batch, part));
         parts.ForEach(part => AddCommands(batch, part));
+        return TrySendAsync(batch);
+    }
+
+    private ValueTask<bool> TrySendAsync(Batch batch)
+    {
         var lines = batch.Lines;
         return client.RunAtLevelAsync(batch.Address(), operation =>
         {
@@ -117,17 +131,17 @@ internal sealed class ImportWrites(TenantClient client, bool overwrites, Cancell
         if (part.Number > 0)
             batch.Require(part.MarkKey!, BatchCommand.SameValue, part.StoredMark);
         // Workers can empty a queue between two parts.
-        if (part.Number > 0 ? part.Head.Kind != LineKind.Queue : !overwrites)
+        if (part.Number > 0 ? !part.IsQueue : !overwrites)
             batch.Require(part.Head.StoredKeys[0], part.Number > 0 ? BatchCommand.Present : 0, null);
     }
 
     private void AddCommands(Batch batch, ImportPart part)
     {
         var expiry = part.Head.ExpiresAt is { } date ? Expiry.At(date) : Expiry.None;
-        if (part is { IsLast: true, StoredMark: not null })
+        if (!part.IsLast || part.IsQueue)
+            batch.Add(part.MarkKey!, (into, key) => PutCommand.Encode(into, key, part.IsLast ? part.FinalMark : part.Mark, expiry: expiry));
+        else if (part.StoredMark is not null)
             batch.Add(part.MarkKey!, (into, key) => DeleteCommand.Encode(into, key));
-        else if (!part.IsLast)
-            batch.Add(part.MarkKey!, (into, key) => PutCommand.Encode(into, key, part.Mark, expiry: expiry));
         foreach (var old in overwrites && part is { Number: 0, MarkKey: not null } ? part.Head.StoredKeys : [])
             batch.Add(old, (into, key) => DeleteCommand.Encode(into, key));
         foreach (var (line, command) in part.Commands)

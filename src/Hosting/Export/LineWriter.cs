@@ -76,7 +76,7 @@ internal sealed class LineWriter : IDisposable
     /// <summary>Like <see cref="Bytes"/>, but copies a JSON object or array that fits into a line.</summary>
     public LineWriter Value(string name, ReadOnlySpan<byte> bytes)
     {
-        if (!IsJson(bytes))
+        if (!IsJson(bytes) || HasLoneSurrogate(bytes))
             return Bytes(name, bytes);
         _json.WritePropertyName(name);
         _json.WriteRawValue(bytes, skipInputValidation: true);
@@ -109,6 +109,27 @@ internal sealed class LineWriter : IDisposable
         catch (JsonException)
         {
             return false;
+        }
+    }
+
+    /// <summary>True if valid JSON has the escape of half a character. jq stops at such a line.</summary>
+    private static bool HasLoneSurrogate(ReadOnlySpan<byte> json)
+    {
+        if (json.IndexOf(@"\ud"u8) < 0 && json.IndexOf(@"\uD"u8) < 0)
+            return false;
+        try
+        {
+            for (var reader = new Utf8JsonReader(json); reader.Read();)
+            {
+                if (reader.ValueIsEscaped)
+                    _ = reader.GetString();
+            }
+
+            return false;
+        }
+        catch (InvalidOperationException)
+        {
+            return true;
         }
     }
 }

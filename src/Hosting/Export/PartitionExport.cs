@@ -1,11 +1,13 @@
+using System.Buffers.Binary;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 
 namespace RaftKv.Hosting.Export;
 
-/// <summary>Converts the records of one partition of a backup to lines. Like a restore, it remembers the keys of large collections.</summary>
+/// <summary>Converts the records of one partition of a backup to lines. Records that must wait for later ones are spooled.</summary>
 /// <param name="lines">Gets the lines.</param>
 /// <param name="database">Number of the Redis database.</param>
 /// <param name="prefix">Beginning of the wanted keys.</param>
@@ -13,9 +15,16 @@ namespace RaftKv.Hosting.Export;
 /// <param name="indexes">Takes the keys of indexes.</param>
 internal sealed class PartitionExport(LineWriter lines, int database, byte[] prefix, long lead, IndexLines indexes) : IDisposable
 {
-    private readonly ElementSpool _spool = new();
-    private readonly OrderedDictionary<byte[], BackedUpQueue> _queues = new(BytesComparer.Instance);
-    private readonly Dictionary<ulong, (ElementReader Add, ExportedKey? Key, long Left)> _large = [];
+    // Records of the keys of large collections, by id and name of the queue. Elements follow all keys, in the order of the ids.
+    private readonly SortedSpool _large = new();
+
+    // All records of queues, by the queue's name.
+    private readonly SortedSpool _queues = new();
+
+    // Queues whose names the current key begins with. Their other keys can still follow.
+    private readonly List<byte[]> _nearQueues = [];
+    private IEnumerator<(byte[] Name, byte[] Value)>? _heads;
+    private (ulong Id, long Left, byte[] Queue, ExportedKey Key) _open;
 
     private delegate void ElementReader(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value);
 
@@ -29,7 +38,7 @@ internal sealed class PartitionExport(LineWriter lines, int database, byte[] pre
                 continue;
             if (record.IsElement)
                 AddElement(record);
-            else if (!TryAddToQueue(record) && !(database == 0 && indexes.TryTake(record)) && record.Key.StartsWith(prefix))
+            else if (!TryAddToQueue(record) && !(database == 0 && indexes.TryTake(record)) && IsWanted(record))
                 AddKey(record);
         }
 
@@ -39,10 +48,15 @@ internal sealed class PartitionExport(LineWriter lines, int database, byte[] pre
     /// <summary>Writes the queues, which need all records of the partition.</summary>
     public async Task CompleteAsync(Func<ValueTask> send)
     {
-        if (_large.Count > 0)
+        if (TryOpenLarge())
             throw new InvalidDataException("The backup has a collection whose elements differ from what its key says.");
-        foreach (var (name, queue) in _queues.Where(q => q.Key.AsSpan().StartsWith(prefix)))
+        using var records = _queues.Read().GetEnumerator();
+        for (var hasMore = records.MoveNext(); hasMore;)
         {
+            using var spool = new ElementSpool();
+            var (name, queue, readers) = (records.Current.Name, new BackedUpQueue(spool), new Dictionary<ulong, ElementReader>());
+            for (; hasMore && name.AsSpan().SequenceEqual(records.Current.Name); hasMore = records.MoveNext())
+                Load(queue, Decode(records.Current.Value), readers);
             var key = new ExportedKey(lines, database, name, ValueKind.Queue, null);
             foreach (var message in queue.ReadMessages(lead))
             {
@@ -53,78 +67,138 @@ internal sealed class PartitionExport(LineWriter lines, int database, byte[] pre
         }
     }
 
-    public void Dispose() => _spool.Dispose();
+    public void Dispose()
+    {
+        _heads?.Dispose();
+        _large.Dispose();
+        _queues.Dispose();
+    }
+
+    private static TransferredRecords Decode(byte[] encoded)
+    {
+        var record = new TransferredRecords(encoded);
+        record.MoveNext();
+        return record;
+    }
+
+    /// <summary>Reads a small collection, a run or a single element.</summary>
+    private static void ReadElements(in TransferredRecords record, ElementReader add)
+    {
+        if (!record.IsElement)
+        {
+            for (var elements = new ElementList(record.Value[1..]); elements.MoveNext();)
+                add(elements.Name, elements.Value);
+        }
+        else if (record.IsRun)
+        {
+            for (var run = new ElementRun(record.Value); run.MoveNext();)
+                add(run.Name, run.Value);
+        }
+        else
+        {
+            add(record.Key[CollectionHead.IdSize..], record.Value);
+        }
+    }
+
+    private static void Load(BackedUpQueue queue, in TransferredRecords record, Dictionary<ulong, ElementReader> readers)
+    {
+        if (record.IsElement)
+        {
+            ReadElements(record, readers[CollectionHead.IdOf(record.Key)]);
+        }
+        else if (record.Header.Kind == ValueKind.Bytes)
+        {
+            queue.AddOutcome(record);
+        }
+        else
+        {
+            ElementReader add = queue.AddOld;
+            if (record.Header.Kind != ValueKind.Hash)
+                (queue.Header, add) = (record.Header, queue.Add);
+            if (CollectionHead.TryRead(record.Header.Kind, record.Value, out var head))
+                readers[head.Id] = add;
+            else
+                ReadElements(record, add);
+        }
+    }
+
+    /// <summary>The keys of Data Protection can forge logins, so only a prefix that names them exports them.</summary>
+    private bool IsWanted(in TransferredRecords record) => record.Key.StartsWith(prefix) && !ImportPart.IsMark(record.Key, record.Value)
+        && (!FindApplicationKeyCommand.IsOfKeyRing(record.Key, record.Value) || prefix.AsSpan().StartsWith(FindApplicationKeyCommand.KeyRingPrefix));
+
+    private ExportedKey KeyOf(in TransferredRecords record) =>
+        new(lines, database, record.Key.ToArray(), record.Header.Kind, record.Header.IsExpiring ? record.Header.ExpireAt + lead : null);
 
     private void AddKey(in TransferredRecords record)
     {
-        var header = record.Header;
-        var key = new ExportedKey(lines, database, record.Key.ToArray(), header.Kind, header.IsExpiring ? header.ExpireAt + lead : null);
-        if (header.Kind.HasElements())
-            AddCollection(record, key.WriteElement, key);
+        if (TryAddLarge(record, []))
+            return;
+        var key = KeyOf(record);
+        if (record.Header.Kind.HasElements())
+            ReadElements(record, key.WriteElement);
         else
             key.WriteValue(record.Value);
+        key.Complete();
     }
 
     private bool TryAddToQueue(in TransferredRecords record)
     {
+        for (var i = _nearQueues.Count - 1; i >= 0; i--)
+        {
+            if (!record.Key.StartsWith(_nearQueues[i]))
+                _nearQueues.RemoveAt(i);
+        }
+
         var name = BackedUpQueue.FindPrefix(record);
         if (name is not null)
-            _queues.TryAdd(name, new(_spool));
+            _nearQueues.Add(name);
         name ??= BackedUpQueue.FindOwner(record);
-        if (name is null || !_queues.TryGetValue(name, out var queue))
+        if (name is null || !_nearQueues.Contains(name, BytesComparer.Instance))
             return false;
-        if (!name.AsSpan().StartsWith(prefix))
-            return true;
-        if (record.Header.Kind == ValueKind.Bytes)
+        if (name.AsSpan().StartsWith(prefix) && !record.Key.SequenceEqual(QueueKeys.IdsOf(name)))
         {
-            queue.AddOutcome(record);
-        }
-        else if (record.Header.Kind != ValueKind.Hash)
-        {
-            queue.Header = record.Header;
-            AddCollection(record, queue.Add, null);
-        }
-        else if (record.Key.SequenceEqual(QueueKeys.MessagesOf(name)))
-        {
-            AddCollection(record, queue.AddOld, null);
+            _queues.Add(name, record.Encoded.ToArray());
+            TryAddLarge(record, name);
         }
 
         return true;
     }
 
-    private void AddCollection(in TransferredRecords record, ElementReader add, ExportedKey? key)
+    private bool TryAddLarge(in TransferredRecords record, byte[] queue)
     {
-        if (CollectionHead.TryRead(record.Header.Kind, record.Value, out var head))
+        if (!CollectionHead.TryRead(record.Header.Kind, record.Value, out var head))
+            return false;
+        byte[] name = [.. new byte[CollectionHead.IdSize], .. queue];
+        BinaryPrimitives.WriteUInt64BigEndian(name, head.Id);
+        _large.Add(name, record.Encoded.ToArray());
+        return true;
+    }
+
+    /// <summary>Opens the next large collection, unless the open one lacks elements. Returns false if all are complete.</summary>
+    private bool TryOpenLarge()
+    {
+        _heads ??= _large.Read().GetEnumerator();
+        while (_open.Left == 0 && _heads.MoveNext())
         {
-            _large[head.Id] = (add, key, head.Count);
-            return;
+            var record = Decode(_heads.Current.Value);
+            if (CollectionHead.TryRead(record.Header.Kind, record.Value, out var head))
+                _open = (head.Id, head.Count, _heads.Current.Name[CollectionHead.IdSize..], KeyOf(record));
         }
 
-        for (var elements = new ElementList(record.Value[1..]); elements.MoveNext();)
-            add(elements.Name, elements.Value);
-        key?.Complete();
+        return _open.Left != 0;
     }
 
     private void AddElement(in TransferredRecords record)
     {
         // An element without a key belongs to a deleted collection, or to one outside the prefix.
-        var id = CollectionHead.IdOf(record.Key);
-        if (!_large.Remove(id, out var collection))
+        if (!TryOpenLarge() || CollectionHead.IdOf(record.Key) != _open.Id)
             return;
-        if (record.IsRun)
-        {
-            for (var run = new ElementRun(record.Value); run.MoveNext();)
-                collection.Add(run.Name, run.Value);
-        }
+        if (_open.Queue is [])
+            ReadElements(record, _open.Key.WriteElement);
         else
-        {
-            collection.Add(record.Key[CollectionHead.IdSize..], record.Value);
-        }
-
-        collection.Left -= CollectionHead.CountOfElement(record);
-        if (collection.Left == 0)
-            collection.Key?.Complete();
-        else
-            _large[id] = collection;
+            _queues.Add(_open.Queue, record.Encoded.ToArray());
+        _open.Left -= CollectionHead.CountOfElement(record);
+        if (_open.Left == 0)
+            _open.Key.Complete();
     }
 }

@@ -1,6 +1,8 @@
+using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Engine.Encryption;
+using RaftKv.Engine.State;
 using RaftKv.Hosting.Backup;
 
 namespace RaftKv.Hosting.Export;
@@ -11,9 +13,6 @@ namespace RaftKv.Hosting.Export;
 /// </summary>
 internal static class TenantExport
 {
-    /// <summary>A log time within these milliseconds of the backup's date is the date. So two exports give an unchanged key the same times.</summary>
-    private const long SameTime = 1000;
-
     public static RestoreOptions ChoiceOf(BackupExportOptions options) =>
         new() { Tenants = [options.Tenant], At = options.At, FromCluster = options.FromCluster };
 
@@ -40,8 +39,7 @@ internal static class TenantExport
         {
             var number = reader.Partition;
             using var partition = partitions.TryGetValue(number, out var found)
-                ? new PartitionExport(lines, found.Database, prefix, Math.Abs(date - found.LogTime) < SameTime ? 0 : date - found.LogTime, indexes)
-                : null;
+                ? new PartitionExport(lines, found.Database, prefix, found.Lead, indexes) : null;
             for (; hasMore && reader.Partition == number; hasMore = await reader.ReadAsync(cancellationToken).ConfigureAwait(false))
             {
                 for (var rest = reader.Records; partition is not null && !rest.IsEmpty;)
@@ -70,7 +68,7 @@ internal static class TenantExport
         ExportReport Report() => new() { Time = reader.Header.Time, Lines = lines.Lines, Bytes = lines.SentBytes };
     }
 
-    private static Dictionary<uint, (int Database, long LogTime)> FindPartitions(BackupReader backup, ExportOptions options)
+    private static Dictionary<uint, (int Database, long Lead)> FindPartitions(BackupReader backup, ExportOptions options)
     {
         if (backup.Header.Previous is not null)
             throw new InvalidDataException("The backup has only the changes since an earlier one: export from the directory with both.");
@@ -81,6 +79,10 @@ internal static class TenantExport
             throw new InvalidDataException($"Tenant {options.Tenant} lacks the keys of a group that was given up. To export the remaining keys, "
                 + "choose a backup by its exact time.");
         return databases.SelectMany(t => t.Partitions, (t, p) => (t.Name, Partition: p)).ToDictionary(
-            p => p.Partition.Number, p => (TenantDatabase.IsName(p.Name) ? TenantDatabase.NumberOf(p.Name) : 0, p.Partition.LogTime));
+            p => p.Partition.Number, p => (TenantDatabase.IsName(p.Name) ? TenantDatabase.NumberOf(p.Name) : 0, LeadOf(p.Partition, backup.Header)));
     }
+
+    /// <summary>The time in the header is the clock of one node, so it serves only for a group that has stored no lead.</summary>
+    private static long LeadOf(BackupPartition partition, BackupHeader header) => header.Needs >= FeatureLevel.Of(CommandKind.SetWallLead)
+        ? partition.WallLead : new GroupTime(0, header.Time.ToUnixTimeMilliseconds() - partition.LogTime).ToWall(0);
 }

@@ -14,14 +14,17 @@ namespace RaftKv.Hosting.Export;
 /// <param name="clientOf">Returns the client of one of the tenant's databases.</param>
 /// <param name="options">The options.</param>
 /// <param name="cancellationToken">Ends the import.</param>
-internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptions options, CancellationToken cancellationToken)
+internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptions options, CancellationToken cancellationToken) : IDisposable
 {
-    /// <summary>Number of the collections whose keys are remembered, and of the indexed records in a transaction.</summary>
-    private const int MaxRemembered = 250_000, MaxRecords = 50;
+    /// <summary>Number of the collections whose keys are remembered, of the indexed records in a transaction, and of the marks in a write.</summary>
+    private const int MaxRemembered = 250_000, MaxRecords = 50, MaxMarks = 100;
 
     private readonly TenantClient _client = clientOf(0);
     private readonly List<RecordStore> _sets = [];
     private readonly HashSet<ulong> _collections = [], _waitingKeys = [];
+
+    // The marks of complete queues, each under the number of its database.
+    private readonly ElementSpool _finalMarks = new();
     private List<ImportPart> _waiting = [];
     private (int Commands, int Bytes) _load;
     private ImportPart? _open;
@@ -40,6 +43,7 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
                 throw isEmpty ? new InvalidDataException("The file has no data.") : CutOff();
             await CloseAsync().ConfigureAwait(false);
             await FlushAsync().ConfigureAwait(false);
+            await RemoveFinalMarksAsync().ConfigureAwait(false);
             return _done;
         }
         catch (Exception e) when (IsFailure(e))
@@ -49,6 +53,8 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
             throw new ImportException(reader.FirstLine, e, _done);
         }
     }
+
+    public void Dispose() => _finalMarks.Dispose();
 
     private static InvalidDataException CutOff() => new("""The export is cut off before its last line, {"kind":"end"}.""");
 
@@ -178,6 +184,15 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
         }
 
         Report(parts[^1].LastLine, parts);
+        foreach (var part in parts.Where(p => p is { IsQueue: true, IsLast: true } and ({ Outcome: PartOutcome.Stored } or { StoredMark: not null })))
+            _finalMarks.Add([(byte)part.Head.Database], part.MarkKey);
+    }
+
+    private async Task RemoveFinalMarksAsync()
+    {
+        var groups = _finalMarks.Read(0, _finalMarks.Length).Chunk(MaxMarks).SelectMany(chunk => chunk.GroupBy(m => m.Name[0], m => m.Value));
+        foreach (var marks in groups)
+            await WritesOf(marks.Key).RemoveMarksAsync([.. marks]).ConfigureAwait(false);
     }
 
     private void Report(long line, List<ImportPart> parts)

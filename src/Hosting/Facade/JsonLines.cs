@@ -74,7 +74,8 @@ public static class JsonLines
             client = await client.PinAsync(id = record.Id, cancellationToken).ConfigureAwait(false);
         }
 
-        return await new TenantImport(ClientOf, options, cancellationToken).RunAsync(source).ConfigureAwait(false);
+        using var import = new TenantImport(ClientOf, options, cancellationToken);
+        return await import.RunAsync(source).ConfigureAwait(false);
 
         TenantClient ClientOf(int database) => database == 0 ? client : new(
             client.Executor, tenants.RoutesOfDatabase(options.Tenant, id, database), client.Limits, client.Timeout, client.Limiter, client.Context);

@@ -1,6 +1,8 @@
 using System.Text;
 using RaftKv.Engine.Encryption;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Export;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
@@ -79,12 +81,12 @@ public sealed class ExportTests : IDisposable
         string[] pieces = ["{", "}", "[", "]", "[]", "{\"a\":1.0}", "[\"\\ud800\"]", "\"", "\\", "\n", " ", "1", "null", "😀", "\0", "\uFEFF", ","];
         var values = Enumerable.Range(0, 300).Select(i => i % 5 == 0 ? random.GetItems<byte>([0, 65, 200, 255], i) : Encoding.UTF8.GetBytes(Text()))
             .ToList();
-        await Task.WhenAll(values.Select((value, i) => source.PutAsync(BitConverter.GetBytes(i), value).AsTask()));
+        await InWavesAsync(values.Select((value, i) => source.PutAsync(BitConverter.GetBytes(i), value).AsTask()));
         var (queue, count) = (source.Queue("q"), random.Next(600, 1200));
         // These values exceed the memory of the spool.
         for (var i = 0; i < 6; i++)
             await queue.EnqueueAsync(new string((char)('a' + i), 900_000), new() { Delay = TimeSpan.FromDays(i % 2) });
-        await Task.WhenAll(Enumerable.Range(0, count).SelectMany(i => new Task[]
+        await InWavesAsync(Enumerable.Range(0, count).SelectMany(i => new Task[]
         {
             source.Hash("h").PutAsync($"{i}:{Text()}", Text()).AsTask(),
             source.Hash("deleted").PutAsync($"{i}", "").AsTask(),
@@ -108,6 +110,53 @@ public sealed class ExportTests : IDisposable
         Assert.Equal(taken.Value, next.Value);
 
         string Text() => string.Concat(random.GetItems(pieces, random.Next(4)));
+
+        // A slow node refuses thousands of waiting requests.
+        static async Task InWavesAsync(IEnumerable<Task> writes)
+        {
+            foreach (var wave in writes.Chunk(140))
+                await Task.WhenAll(wave);
+        }
+    }
+
+    [Fact]
+    public async Task Keys_of_Data_Protection_need_their_prefix_and_JSON_that_jq_refuses_is_a_string()
+    {
+        string[] lines =
+        [
+            """{"kind":"string","key":"data-protection:key-1","value":"<key/>"}""",
+            """{"kind":"string","key":"data-protection:officer","value":"Ann"}""",
+            """{"kind":"string","key":"half","value":"[\"\\ud83d\"]"}""",
+            """{"kind":"string","key":"whole","value":["\uD83D\uDE00",1]}""",
+        ];
+        await using var cluster = await TestCluster.StartAsync(1, Patient);
+        var node = cluster.Nodes[0].Node;
+        await node.ImportAsync(lines);
+        AssertSame(lines[1..], await node.ExportAsync());
+        AssertSame(lines[1..2], await node.ExportAsync(prefix: "data"));
+        AssertSame(lines[..2], await node.ExportAsync(prefix: "data-protection:"));
+    }
+
+    [Theory]
+    [InlineData(5, "19:00")]
+    [InlineData(4, "21:00")]
+    public async Task Dates_follow_the_lead_of_their_group_and_only_without_one_the_clock_of_the_writer(int level, string expected)
+    {
+        await using var cluster = await TestCluster.StartAsync(1, Patient);
+        await cluster.Nodes[0].Node.ImportAsync([AllKinds[1]]);
+        using MemoryStream backup = new(), skewed = new();
+        await cluster.Nodes[0].Node.BackupAsync(backup);
+        backup.Position = 0;
+        using var reader = await BackupReader.OpenAsync(backup, "backup", null, default);
+        var tenants = reader.Tenants.Select(t => t with { Partitions = [.. t.Partitions.Select(p => p with { WallLead = 3_600_000 })] }).ToList();
+        var header = reader.Header with { Needs = level, Time = reader.Header.Time.AddHours(3) };
+        using var writer = await BackupWriter.BeginAsync(skewed, header, tenants, null, default);
+        while (await reader.ReadAsync(default))
+            await writer.WriteAsync(reader.Partition, reader.Records, reader.Replaces, default);
+        await writer.CompleteAsync(default);
+        skewed.Position = 0;
+        AssertSame([AllKinds[1].Replace("18:00", expected, StringComparison.Ordinal)],
+            await LinesOfAsync(into => TenantExport.RunAsync(skewed, null, into, new(), default)));
     }
 
     [Fact]

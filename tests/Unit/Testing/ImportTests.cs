@@ -1,3 +1,4 @@
+using System.IO.Pipelines;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
@@ -37,6 +38,64 @@ public sealed class ImportTests : IAsyncLifetime
         Assert.Equal(lines[1..].Select(l => Field(l, "value")), (await Node.ExportAsync()).Select(l => Field(l, "value")));
         await Node.ImportAsync(lines[1000..], overwrite: true);
         Assert.Equal(701, (await Node.ExportAsync()).Length);
+    }
+
+    [Theory]
+    [InlineData(2, 2, 0)]
+    [InlineData(600, 600, 0)]
+    [InlineData(600, 550, 100)]
+    public async Task A_repeated_import_does_not_refill_a_queue_that_was_emptied(int messages, int sent, int rest)
+    {
+        string[] lines = [.. Enumerable.Range(0, messages).Select(i => $$"""{"kind":"queue","key":"{q}","value":{{i}}}"""), Line("a")];
+        await Assert.ThrowsAsync<ImportException>(() => Node.ImportAsync([.. lines[..(sent + 1)], "wrong"]));
+        Assert.Empty(await Node.ExportAsync(prefix: "~"));
+        Assert.True(await _cluster.Tenant.DeleteAsync("{q}:due"));
+        await Node.ImportAsync(lines);
+        Assert.Equal(rest, (await Node.ExportAsync(prefix: "{q}")).Length);
+
+        // A complete import leaves no mark.
+        await _cluster.Tenant.DeleteAsync("{q}:due");
+        await Node.ImportAsync(lines);
+        Assert.Equal(messages, (await Node.ExportAsync(prefix: "{q}")).Length);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task The_id_of_a_reminder_belongs_to_the_later_of_two_messages(bool isReversed)
+    {
+        string[] lines =
+        [
+            """{"kind":"queue","key":"{q}","value":"begun","id":"r","addedAt":"2020-01-01T00:00Z","dueAt":"2020-01-02T00:00Z"}""",
+            """{"kind":"queue","key":"{q}","value":"next","id":"r","addedAt":"2020-01-02T00:00Z","dueAt":"2131-01-02T00:00Z"}""",
+        ];
+        await Node.ImportAsync(isReversed ? Enumerable.Reverse(lines) : lines);
+        Assert.True(await _cluster.Tenant.Queue("q").CancelAsync("r"));
+        Assert.Equal("begun", Field(Assert.Single(await Node.ExportAsync()), "value"));
+    }
+
+    [Theory]
+    [InlineData("ahead")]
+    [InlineData("complete")]
+    [InlineData("deleted")]
+    public async Task An_import_goes_on_behind_another_one_of_the_same_file_but_not_in_a_deleted_key(string state)
+    {
+        string[] lines = [.. Enumerable.Range(0, 1700).Select(i => $$"""{"kind":"list","key":"k","value":"{{i}}"}""")];
+        var (pipe, begun) = (new Pipe(new(pauseWriterThreshold: 0)), new TaskCompletionSource());
+        var import = Node.ImportAsync(pipe.Reader.AsStream(), new() { Progress = new Progress<ImportReport>(_ => begun.TrySetResult()) });
+        await pipe.Writer.WriteAsync(Encoding.UTF8.GetBytes(string.Concat(lines[..700])));
+        await Task.WhenAny(begun.Task, import);
+        await (state switch
+        {
+            "ahead" => (Task)Assert.ThrowsAsync<ImportException>(() => Node.ImportAsync([.. lines[..1600], "wrong"])),
+            "complete" => Node.ImportAsync(lines),
+            _ => _cluster.Tenant.DeleteAsync("k").AsTask(),
+        });
+        await pipe.Writer.WriteAsync(Encoding.UTF8.GetBytes(string.Concat(lines[700..])));
+        await pipe.Writer.CompleteAsync();
+        await (state == "deleted" ? Assert.ThrowsAsync<ImportException>(() => import) : (Task)import);
+        AssertSame(state == "deleted" ? [] : lines, await Node.ExportAsync());
+        Assert.Equal(state == "deleted", await _cluster.Tenant.GetAsync("~import/k") is not null);
     }
 
     [Fact]

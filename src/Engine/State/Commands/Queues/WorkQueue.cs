@@ -144,7 +144,8 @@ internal sealed class WorkQueue : IDisposable
         {
             if (_storage.OpenIds() is not { } ids || IsIdFree(ids, state.Id.ToArray()) is not { } isFree)
                 return false;
-            if (isFree)
+            // Of two messages with one id, the earlier one has released it: its first attempt had begun.
+            if (isFree || Find(ids.Get(state.Id.ToArray(), OpenQueue.NumberCeiling), out _)?.AddedAt <= addedAt + Elements.Shift)
                 ids.Set(state.Id.ToArray(), number);
         }
 

@@ -25,6 +25,11 @@ public static class FindApplicationKeyCommand
     internal static CommandDefinition Definition { get; } =
         new(CommandKind.FindApplicationKey, CommandTraits.ReadOnly | CommandTraits.Query, TryApply);
 
+    public static ReadOnlySpan<byte> KeyRingPrefix => "data-protection:"u8;
+
+    /// <summary>True for the tenant's copy of a key or a revocation of Data Protection.</summary>
+    public static bool IsOfKeyRing(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) => key.StartsWith(KeyRingPrefix) && value.StartsWith("<"u8);
+
     public static void Encode(PooledBuffer into) => into.WriteEnvelope(CommandKind.FindApplicationKey);
 
     /// <summary>Returns the first key of the application in the current partition; null if there is none.</summary>
@@ -57,7 +62,7 @@ public static class FindApplicationKeyCommand
             // A plan has three lines: time, expression and zone.
             || (key.StartsWith("{schedule:"u8) && key.EndsWith("}:planned"u8) && value.IndexOf((byte)'T') == "yyyy-MM-dd".Length
                 && value.Count((byte)'\n') >= 2)
-            || (key.StartsWith("data-protection:"u8) && value.StartsWith("<"u8))
+            || IsOfKeyRing(key, value)
             || (header.IsExpiring && TokenBucket.TryRead(value, out _))
             // The removal of an entry leaves an empty key for a while.
             || (key.StartsWith("cache:"u8) && (value.IsEmpty ? header.IsExpiring : IsCacheEntry(new ByteReader(value)))),
