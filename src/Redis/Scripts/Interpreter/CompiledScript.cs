@@ -48,7 +48,7 @@ internal sealed class CompiledScript
         return null;
     }
 
-    /// <summary>Runs the script in a new state, on the thread pool. Throws only for the cancellation, and the exceptions of the host.</summary>
+    /// <summary>Runs the script in a new state, at first on the calling thread. Throws only a cancellation and the exceptions of the host.</summary>
     /// <param name="protocol">The RESP version of the reply.</param>
     public ValueTask<ScriptResult> RunAsync(IReadOnlyList<byte[]> keys, IReadOnlyList<byte[]> arguments, IScriptHost host,
         ScriptLimits limits, int protocol, CancellationToken cancellation) =>

@@ -7,6 +7,10 @@ internal interface IScriptHost
     /// <param name="command">The name and the arguments. The host may keep the arrays.</param>
     ValueTask<ReadOnlyMemory<byte>> CallAsync(byte[][] command, int protocol, CancellationToken cancellation);
 
+    /// <summary>Runs a command whose result the script discards. The reply matters only if it is an error.</summary>
+    ValueTask<ReadOnlyMemory<byte>> CallUnseenAsync(byte[][] command, int protocol, CancellationToken cancellation) =>
+        CallAsync(command, protocol, cancellation);
+
     /// <summary>Reserves further bytes until the run has ended. False ends the run.</summary>
     bool TryReserve(long bytes);
 

@@ -34,7 +34,7 @@ internal static class RedisFunctions
     {
         if (CommandOf(call, out var error) is not { } command)
             return shouldRaise ? throw Failure(call, error) : call.Return(ErrorTable(error));
-        await call.Run.SendAsync(command);
+        await call.Run.SendAsync(command, call.IsStatement);
         var reply = call.Run.LastReply.Span;
         if (shouldRaise && reply[0] == '-')
             throw new ScriptErrorException(new ReplyDecoder(call.Run, reply).Read(), call.Run.Line);

@@ -8,7 +8,7 @@ namespace RaftKv.Redis.Scripts.Interpreter;
 
 /// <summary>
 /// Drives one run of a script. The script suspends itself for each command and after each turn, and <see cref="RunAsync"/> resumes it.
-/// Invariant: Lua code runs only inside <see cref="RunSlice"/>, on the thread pool, so its time and allocations are all counted.
+/// Invariant: Lua code runs only inside <see cref="RunSlice"/>, so its time and allocations are all counted.
 /// Invariant: a run that must end is never resumed. No exception passes through Lua code, so <c>pcall</c> cannot catch it (ScriptLimitTests).
 /// </summary>
 internal sealed partial class ScriptRun : IValueTaskSource<int>
@@ -23,6 +23,7 @@ internal sealed partial class ScriptRun : IValueTaskSource<int>
     private readonly CancellationToken _cancellation;
     private ManualResetValueTaskSourceCore<int> _resumption;
     private byte[][]? _command;
+    private bool _isReplyUnseen;
     private Exception? _failure;
     private Task<(ScriptEnd End, byte[] Reply)>? _main;
 
@@ -48,11 +49,6 @@ internal sealed partial class ScriptRun : IValueTaskSource<int>
     /// <summary>The reply to the last <see cref="SendAsync"/>.</summary>
     public ReadOnlyMemory<byte> LastReply { get; private set; }
 
-    // A context or a scheduler would move the interpreter's continuations out of the slice.
-    private static bool CanRunHere =>
-        Thread.CurrentThread.IsThreadPoolThread && SynchronizationContext.Current is null && TaskScheduler.Current == TaskScheduler.Default
-        && _current is null;
-
     public async ValueTask<ScriptResult> RunAsync(IReadOnlyList<byte[]> keys, IReadOnlyList<byte[]> arguments, int protocol)
     {
         try
@@ -60,7 +56,8 @@ internal sealed partial class ScriptRun : IValueTaskSource<int>
             var hasWaited = false;
             while (true)
             {
-                if (!CanRunHere)
+                // Another scheduler, like a synchronization context, would move the interpreter's continuations out of the slice.
+                if (TaskScheduler.Current != TaskScheduler.Default)
                     await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
                 RunSlice(keys, arguments, protocol, hasWaited);
                 if (_failure is not null)
@@ -77,9 +74,11 @@ internal sealed partial class ScriptRun : IValueTaskSource<int>
                     await Task.Yield();
                 if (_command is not null)
                 {
-                    var reply = Host.CallAsync(_command, Libraries.Protocol, _cancellation);
+                    var reply = _isReplyUnseen
+                        ? Host.CallUnseenAsync(_command, Libraries.Protocol, _cancellation)
+                        : Host.CallAsync(_command, Libraries.Protocol, _cancellation);
                     hasWaited |= !reply.IsCompleted;
-                    LastReply = await reply;
+                    LastReply = await reply.ConfigureAwait(false);
                 }
             }
         }
@@ -101,7 +100,11 @@ internal sealed partial class ScriptRun : IValueTaskSource<int>
     }
 
     /// <summary>Suspends the script until <see cref="LastReply"/> is the reply to the command.</summary>
-    public ValueTask<int> SendAsync(byte[][] command) => SuspendAsync(command);
+    public ValueTask<int> SendAsync(byte[][] command, bool isReplyUnseen)
+    {
+        _isReplyUnseen = isReplyUnseen;
+        return SuspendAsync(command);
+    }
 
     public ValueTask<int> YieldIfDueAsync() => Budget.IsTurnOver ? SuspendAsync(null) : default;
 
@@ -128,6 +131,8 @@ internal sealed partial class ScriptRun : IValueTaskSource<int>
 
     private void RunSlice(IReadOnlyList<byte[]> keys, IReadOnlyList<byte[]> arguments, int protocol, bool hasWaited)
     {
+        var context = SynchronizationContext.Current;
+        SynchronizationContext.SetSynchronizationContext(null);
         _current = this;
         try
         {
@@ -140,6 +145,7 @@ internal sealed partial class ScriptRun : IValueTaskSource<int>
         finally
         {
             _current = null;
+            SynchronizationContext.SetSynchronizationContext(context);
             Budget.EndSlice();
         }
     }

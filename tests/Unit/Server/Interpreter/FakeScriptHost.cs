@@ -27,6 +27,9 @@ internal sealed class FakeScriptHost : TimeProvider, IScriptHost
 
     public long Allocated { get; private set; }
 
+    /// <summary>The last word of each command whose result was discarded.</summary>
+    public List<string> Unseen { get; } = [];
+
     public List<string> Lines { get; } = [];
 
     public override long TimestampFrequency => TimeSpan.TicksPerSecond;
@@ -50,6 +53,12 @@ internal sealed class FakeScriptHost : TimeProvider, IScriptHost
         _now += TimeSpan.TicksPerHour;
         var reply = Answer(Array.ConvertAll(command, Encoding.Latin1.GetString)) + "|";
         return Encoding.Latin1.GetBytes(reply.Replace("|", "\r\n", StringComparison.Ordinal));
+    }
+
+    public ValueTask<ReadOnlyMemory<byte>> CallUnseenAsync(byte[][] command, int protocol, CancellationToken cancellation)
+    {
+        Unseen.Add(Encoding.Latin1.GetString(command[^1]));
+        return CallAsync(command, protocol, cancellation);
     }
 
     public bool TryReserve(long bytes) => (Reserved += bytes) <= FreeBytes;

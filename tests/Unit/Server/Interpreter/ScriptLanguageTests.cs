@@ -158,6 +158,14 @@ public sealed class ScriptLanguageTests
     }
 
     [Fact]
+    public async Task Only_the_result_of_a_statement_is_unseen()
+    {
+        var host = new FakeScriptHost();
+        await host.RunAsync("local r = redis.call r('echo', 1) local x = r('echo', 2) x = pcall(r, 'echo', 3) return r('echo', 4)");
+        Assert.Equal("1", Assert.Single(host.Unseen));
+    }
+
+    [Fact]
     public async Task A_raised_error_fails_the_run_and_names_its_line()
     {
         var host = new FakeScriptHost();
