@@ -230,7 +230,7 @@ public sealed class MemoryLane(Func<long> limit)
             }
         }
 
-        /// <summary>Grows for work behind another request of its connection. Such work only gets spare memory.</summary>
+        /// <summary>Grows for optional work, such as a request behind another one of its connection. Such work only gets spare memory.</summary>
         public bool TryGrowAhead(long bytes)
         {
             lock (lane._gate)

@@ -41,7 +41,7 @@ public sealed class RequestMemory
     /// <summary>Long results, until their client has received them.</summary>
     public MemoryLane Replies { get; init; }
 
-    /// <summary>Records from disk and the buffers of queries. No client decides how long these stay.</summary>
+    /// <summary>Records from disk, the buffers of queries, and reserved keys. No client can keep this memory for long.</summary>
     public MemoryLane Reads { get; init; }
 
     public long Used => _commands.Used + Input.Used + Replies.Used + Reads.Used;

@@ -53,13 +53,26 @@ internal static class BatchRequests
                 return null;
             if (outcome.Succeeded || otherwise is null or { Count: 0 })
                 return new TransactionResult(outcome.Succeeded, outcome.FailedCondition, items);
-            using var instead = otherwise.WhileFailing(batch, outcome.FailedCondition, outcome.Revision);
-            var (other, otherItems) = await SendFailureBranchAsync(instead).ConfigureAwait(false);
-            if (otherItems is null)
-                return null;
-            if (other.Succeeded)
-                return new TransactionResult(false, outcome.FailedCondition, otherItems);
-            await retry.WaitAsync(batch.ConditionAt(outcome.FailedCondition).Key, footprint: null, cancellationToken).ConfigureAwait(false);
+            var failed = outcome.FailedCondition;
+            while (!outcome.Succeeded)
+            {
+                using var instead = otherwise.WhileFailing(batch, failed, outcome.Revision);
+                if (retry.HasConflicted)
+                    retry.BeginCommit(instead);
+                var (other, otherItems) = await SendFailureBranchAsync(instead).ConfigureAwait(false);
+                if (otherItems is null)
+                    return null;
+                if (other.Succeeded)
+                    return new TransactionResult(false, failed, otherItems[..otherwise.Count]);
+                var key = batch.ConditionAt(failed).Key;
+                var footprint = new TransactionFootprint { Reads = [key], Writes = otherwise.Kind == OperationKind.Write ? [key] : [] };
+                await retry.WaitAsync(key, footprint, cancellationToken).ConfigureAwait(false);
+                // The whole first batch could wait for the reservation, so only its failed condition is tested again.
+                using var condition = batch.CopyCondition(failed);
+                outcome = await client.BatchAsync(condition, new RequestOptions { Timeout = retry.Left }, cancellationToken).ConfigureAwait(false);
+            }
+
+            retry.Release();
         }
 
         async ValueTask<(BatchOutcome, TransactionItem[]?)> SendFailureBranchAsync(TenantBatch next)

@@ -365,7 +365,7 @@ public sealed class TenantBatch : IDisposable
     {
         var copy = new TenantBatch(_keys, _limits);
         using var use = new Use(this);
-        var (expected, key) = other.ConditionAt(condition);
+        var (expected, key, _) = other.ConditionAt(condition);
         if (expected < BatchCommand.LockFlag)
             copy.AddCondition(key, found, default);
         copy._hashes.AddRange(_hashes);
@@ -377,17 +377,26 @@ public sealed class TenantBatch : IDisposable
         return copy;
     }
 
-    /// <summary>Returns the key and the expected revision of a condition, by its number from 0.</summary>
-    internal (ulong Expected, ReadOnlyMemory<byte> Key) ConditionAt(int number)
+    /// <summary>Returns a batch that only tests one condition of this batch.</summary>
+    internal TenantBatch CopyCondition(int number)
+    {
+        var (expected, key, value) = ConditionAt(number);
+        var copy = new TenantBatch(_keys, _limits);
+        copy.AddCondition(key, expected, value);
+        return copy;
+    }
+
+    /// <summary>Returns a condition, by its number from 0.</summary>
+    internal (ulong Expected, ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Value) ConditionAt(int number)
     {
         using var use = new Use(this);
         BatchCommand.TryRead(_buffer.Span[CommandEnvelope.Size..], out var batch);
         var parts = batch.Parts;
         while (true)
         {
-            BatchCommand.TryReadCondition(ref parts, out var expected, out var key);
+            BatchCommand.TryReadCondition(ref parts, out var expected, out var key, out var value);
             if (number-- == 0)
-                return (expected, key.ToArray());
+                return (expected, key.ToArray(), value.ToArray());
         }
     }
 

@@ -7,24 +7,31 @@ using RaftKv.Hosting.Requests;
 namespace RaftKv.Hosting.Transactions;
 
 /// <summary>Reserves keys at their leaders for one attempt of a transaction. The attempt is correct without it, so no refusal is an error.</summary>
-internal sealed class TransactionReservation(TenantClient client, TransactionRetry retry)
+/// <param name="lastRun">Time of the previous run, which the next one will probably take too.</param>
+internal sealed class TransactionReservation(TenantClient client, TransactionRetry retry, TimeSpan lastRun)
 {
     private readonly List<int> _partitions = [];
 
     /// <summary>The number for the <see cref="EndReservationCommand"/> of the commit.</summary>
     public ulong Id { get; } = (ulong)(retry.Clock.Jitter(TimeSpan.MaxValue / 1024).Ticks ^ client.Executor.Now);
 
-    /// <summary>Waits until all keys are reserved. Returns false after a refusal, or when no time is left for a commit.</summary>
+    /// <summary>Time from the grant of the first partition to that of the last one.</summary>
+    public TimeSpan GrantSpread { get; private set; }
+
+    /// <summary>Waits until all keys are reserved. Returns false after a refusal, or when no time is left for a run and a commit.</summary>
     public async Task<bool> TryAcquireAsync(TransactionFootprint footprint, TimeSpan duration, CancellationToken cancellationToken)
     {
+        TimeSpan? firstGrant = null;
         foreach (var (partition, reads, writes) in footprint.Divide(client.Keys))
         {
             _partitions.Add(partition);
             var answer = ReservationAnswer.NotYet;
-            while (answer == ReservationAnswer.NotYet && retry.LeftUntilCommit is { Ticks: > 0 } left)
+            while (answer == ReservationAnswer.NotYet && (retry.LeftUntilCommit - lastRun) is { Ticks: > 0 } left)
                 answer = await AskAsync(partition, reads, writes, left).ConfigureAwait(false);
             if (answer != ReservationAnswer.Granted)
                 return false;
+            firstGrant ??= retry.Elapsed;
+            GrantSpread = retry.Elapsed - firstGrant.Value;
         }
 
         return _partitions.Count > 0;
@@ -35,8 +42,9 @@ internal sealed class TransactionReservation(TenantClient client, TransactionRet
             new ReserveKeysCommand
             {
                 Id = Id,
-                Age = uint.CreateSaturating(retry.Elapsed.TotalMilliseconds),
-                Duration = (uint)Math.Min(Math.Min(duration.TotalMilliseconds, left.TotalMilliseconds), ReserveKeysCommand.MaxDuration),
+                // A slow run earns no better place. Otherwise slow callers would use up the timeouts of quick ones.
+                Age = uint.CreateSaturating((retry.Elapsed - lastRun).TotalMilliseconds),
+                Duration = (uint)Math.Min(Math.Min(duration.TotalMilliseconds, (left + lastRun).TotalMilliseconds), ReserveKeysCommand.MaxDuration),
                 Reads = reads,
                 Writes = writes,
             }.Encode(operation.Command);

@@ -12,7 +12,7 @@ internal sealed class TransactionRetry(TenantClient client, long nanoseconds) : 
 {
     private static readonly TimeSpan Shortest = TimeSpan.FromMilliseconds(1), Longest = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>A reservation lasts so long, and twice the time of the previous run.</summary>
+    /// <summary>A reservation lasts so long, and twice the time for which the previous attempt needed its keys.</summary>
     private static readonly TimeSpan ShortestReservation = TimeSpan.FromMilliseconds(100);
 
     /// <summary>No timer runs for longer than 49 days.</summary>
@@ -81,7 +81,6 @@ internal sealed class TransactionRetry(TenantClient client, long nanoseconds) : 
         (_changedKey, _conflicts) = (key, _conflicts + 1);
         if (Elapsed - _commitBegan is { } commit && (_quickestCommit is null || commit < _quickestCommit))
             _quickestCommit = commit;
-        Release();
         if (footprint is null || !await TryReserveAsync(footprint, (_commitBegan ?? Elapsed) - _runBegan, cancellation).ConfigureAwait(false))
         {
             Release();
@@ -94,6 +93,13 @@ internal sealed class TransactionRetry(TenantClient client, long nanoseconds) : 
         (_runBegan, _commitBegan) = (Elapsed, null);
     }
 
+    /// <summary>Frees the reserved keys.</summary>
+    public void Release()
+    {
+        _reservation?.Release();
+        _reservation = null;
+    }
+
     public void Dispose() => Release();
 
     private async Task<bool> TryReserveAsync(TransactionFootprint footprint, TimeSpan lastRun, CancellationToken cancellation)
@@ -101,14 +107,11 @@ internal sealed class TransactionRetry(TenantClient client, long nanoseconds) : 
         // A run that outlasts its reservation would delay other writers in vain.
         if (client.Executor.FeatureLevel < FeatureLevel.Of(CommandKind.ReserveKeys) || lastRun.TotalMilliseconds >= ReserveKeysCommand.MaxDuration)
             return false;
-        _reservation = new TransactionReservation(client, this);
-        return await _reservation.TryAcquireAsync(footprint, ShortestReservation + (2 * lastRun), cancellation).ConfigureAwait(false)
-            && LeftUntilCommit > TimeSpan.Zero;
-    }
-
-    private void Release()
-    {
-        _reservation?.Release();
-        _reservation = null;
+        // The reservation in the first partition must also outlast the wait for the other partitions.
+        var needed = lastRun + (_reservation?.GrantSpread ?? TimeSpan.Zero);
+        Release();
+        _reservation = new TransactionReservation(client, this, lastRun);
+        return await _reservation.TryAcquireAsync(footprint, ShortestReservation + (2 * needed), cancellation).ConfigureAwait(false)
+            && LeftUntilCommit > lastRun;
     }
 }

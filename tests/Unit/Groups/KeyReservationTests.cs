@@ -108,7 +108,34 @@ public sealed class KeyReservationTests : IDisposable
         var all = Enumerable.Range(1, 1_200).Select(id => _node.Query(Encode((ulong)id, "a", "a", 0))).ToList();
         _node.Run(450);
         Assert.Equal((ReservationAnswer.NotYet, ReservationAnswer.Refused), (AnswerOf(all[9]), AnswerOf(all[^1])));
+        Assert.Equal(0, _node.Replica.Configuration.Memory.Budget.Requests.Used);
         Assert.False(_node.Replica.Gate.HasReservations);
+    }
+
+    [Fact]
+    public void A_reservation_takes_only_spare_memory_and_keeps_it_until_its_end()
+    {
+        var lane = _node.Replica.Configuration.Memory.Budget.Requests.Reads;
+        using (var other = lane.Begin("other"))
+        {
+            Assert.True(other.TryGrow(lane.Limit));
+            Assert.Equal(ReservationAnswer.Refused, AnswerOf(Reserve(1, "a", "a")));
+        }
+
+        Assert.Equal(ReservationAnswer.Granted, AnswerOf(Reserve(2, "a", "a")));
+        Assert.True(lane.Used > 0);
+        Commit(2, "a");
+        Assert.Equal(0, lane.Used);
+    }
+
+    [Fact]
+    public void A_reader_gets_a_short_turn_and_cannot_claim_to_be_the_oldest()
+    {
+        using var command = new PooledBuffer();
+        new ReserveKeysCommand { Id = 7, Age = uint.MaxValue, Duration = 2_500, Reads = Cover("a"), Writes = Cover() }.Encode(command);
+        Assert.True(ReserveKeysCommand.TryLimitToReader(command.WritableSpan[CommandEnvelope.Size..]));
+        Assert.True(ReserveKeysCommand.TryRead(command.Span[CommandEnvelope.Size..], out var limited));
+        Assert.Equal((7UL, 2_000u, 500u), (limited.Id, limited.Age, limited.Duration));
     }
 
     [Fact]

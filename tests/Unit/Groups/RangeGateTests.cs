@@ -120,6 +120,17 @@ public sealed class RangeGateTests : IDisposable
         Assert.Equal(expected, Prepare(Put("b2"), into => EndReservationCommand.Encode(into, 7)));
     }
 
+    [Fact]
+    public void The_commit_of_a_long_reservation_passes_a_scan_that_came_after_its_grant()
+    {
+        Propose(Put("b1"), isApplied: true);
+        _node.Query(into => new ReserveKeysCommand { Id = 7, Duration = 2_000, Reads = KeyCover.Of([]), Writes = KeyCover.Of([]) }.Encode(into));
+        _node.Run(5);
+        _node.Query(Scan('b'));
+        _node.Run(750);
+        Assert.Equal(ResultStatus.Ok, Prepare(Put("b2"), into => EndReservationCommand.Encode(into, 7)));
+    }
+
     private static Action<PooledBuffer> Scan(char first, string kind = "forward") => into =>
     {
         if (kind == "count")

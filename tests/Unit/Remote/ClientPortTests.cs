@@ -19,6 +19,7 @@ using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Commands.Watches;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
+using RaftKv.Engine.State.Transactions;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Remote;
@@ -75,7 +76,9 @@ public sealed class ClientPortTests : IAsyncLifetime
         Assert.Equal(inBatch, await ListAllowedAsync(c => writer.WriteAsync(Batch(c))));
         Assert.Equal(inBatch, await ListAllowedAsync(c => writer.TransactAsync(Encode(into => new BatchBuilder(into).Add(c, isRequired: true)))));
         Assert.Empty(await ListAllowedAsync(writer.TransactAsync));
-        Assert.Equal(queries.Except(["ReserveKeys"]), await ListAllowedAsync(c => reader.ReadAsync(c)));
+        Assert.Equal(queries, await ListAllowedAsync(c => reader.ReadAsync(c)));
+        var keys = KeyCover.Of([(KeyCover.NoEnd, KeyCover.NoEnd)]);
+        Assert.True(IsDenied(await reader.ReadAsync(Encode(into => new ReserveKeysCommand { Reads = keys, Writes = keys }.Encode(into)))));
         Assert.Equal(inBatch.Intersect(queries), await ListAllowedAsync(c => reader.TransactAsync(Batch(c))));
         Assert.Empty(await ListAllowedAsync(reader.SendWriteAsync));
         writer.Route = PartitionRoute.Catalogue;

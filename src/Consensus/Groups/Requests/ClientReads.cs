@@ -566,7 +566,7 @@ internal sealed class ClientReads
         if (_core.Role == RaftRole.Leader)
         {
             (operation as PeerRead)?.OnHeld();
-            _gate.Reservations.Serve(operation);
+            _gate.Reservations.Serve(operation, _memory.Begin(operation));
         }
         else if (!TryForwardToLeader(operation))
         {
@@ -614,8 +614,10 @@ internal sealed class ClientReads
     /// <summary>Forwards a read to the leader. Returns false if this node leads or no leader can be asked.</summary>
     private bool TryForwardToLeader(Operation operation)
     {
-        if (operation is PeerRead || !_forwarded.CanForward || _context.Now < _forwardNotBefore)
+        // A peer's read goes only to a leader that this replica hears itself, so it never travels in a circle.
+        if ((operation is PeerRead && Leader == 0) || !_forwarded.CanForward || _context.Now < _forwardNotBefore)
             return false;
+        (operation as PeerRead)?.OnHeld();
         _forwarded.Forward(operation, _context.Now);
         return true;
     }

@@ -11,10 +11,13 @@ internal sealed class ReadMemory(ShardContext context, Action<Operation> onGrant
 
     public bool HasWaiting => _waiting.Count > 0;
 
+    /// <summary>Returns an empty reservation of the query's tenant.</summary>
+    public MemoryLane.Reservation Begin(Operation query) => context.Configuration.Memory.Budget.Requests.Reads.Begin(TenantOf(query));
+
     /// <summary>Returns false if the query waits here. It then has no result, and runs again after the grant.</summary>
     public bool ReserveOrWait(Operation query, long bytes)
     {
-        var memory = query.ReadMemory ??= context.Configuration.Memory.Budget.Requests.Reads.Begin(TenantOf(query));
+        var memory = query.ReadMemory ??= Begin(query);
         if (memory.GrowOrWait(bytes, () => context.Inbox.Post(Resume)))
             return true;
         query.Result.Dispose();

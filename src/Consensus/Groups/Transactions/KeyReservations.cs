@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Raft;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Transactions;
@@ -22,6 +23,9 @@ internal sealed class KeyReservations(uint group, StateMachine machine, RaftCore
     /// <summary>Further keys of a command count as reserved without a comparison.</summary>
     private const int MaxComparedKeys = 256;
 
+    /// <summary>Nanoseconds for which the commit of any reservation may pass a waiting request.</summary>
+    private const long PassingTime = 700_000_000;
+
     private readonly Dictionary<uint, ReservationQueue> _queues = [];
 
     // What Inspect has found: granted reservations that the command conflicts with, and the reservations that it ends.
@@ -39,7 +43,8 @@ internal sealed class KeyReservations(uint group, StateMachine machine, RaftCore
     public static bool IsRequest(Operation read) => CommandEnvelope.Kind(read.Command.Span) is CommandKind.ReserveKeys or CommandKind.EndReservation;
 
     /// <summary>Takes over a request that the state machine has answered with Ok.</summary>
-    public void Serve(Operation request)
+    /// <param name="memory">An empty account of the tenant. A reservation gets only spare memory.</param>
+    public void Serve(Operation request, MemoryLane.Reservation memory)
     {
         var partition = CommandEnvelope.Partition(request.Command.Span);
         var body = request.Command.Span[CommandEnvelope.Size..];
@@ -54,20 +59,28 @@ internal sealed class KeyReservations(uint group, StateMachine machine, RaftCore
         ReserveKeysCommand.TryRead(body, out var command);
         // A request that is sent again must not wait for its first copy.
         End(partition, command.Id);
+        var reservation = new Reservation(request, command, memory, time.Now);
+        if (!memory.TryGrowAhead(reservation.Bytes))
+        {
+            reservation.End(ReservationAnswer.Refused, time.Now);
+            return;
+        }
+
         if (!_queues.TryGetValue(partition, out var queue))
             _queues.Add(partition, queue = new ReservationQueue());
-        var reservation = new Reservation(request, command, time.Now);
         NextDeadline = Math.Min(NextDeadline, reservation.Deadline);
         queue.Add(reservation, time.Now);
     }
 
     /// <summary>True if a command that came at <paramref name="since"/> conflicts with a reservation.</summary>
-    /// <param name="isCommit">True if the command is the commit of a reservation. It must pass the writes that wait for it.</param>
-    public bool MustWait(ReadOnlySpan<byte> command, long since, out bool isCommit)
+    /// <param name="passesAfter">
+    /// Null unless the command is the commit of a reservation. Requests that came after this time may be waiting for it, so it must pass them.
+    /// </param>
+    public bool MustWait(ReadOnlySpan<byte> command, long since, out long? passesAfter)
     {
         Inspect(command);
-        isCommit = _ended.Count > 0;
-        return !isCommit && _affected.Any(reservation => reservation.GrantedAt < since);
+        passesAfter = _ended.Count == 0 ? null : Math.Min(since - PassingTime, _ended.Min(ended => GrantTimeOf(ended.Key, ended.Value)));
+        return passesAfter is null && _affected.Any(reservation => reservation.GrantedAt < since);
     }
 
     public void OnProposed(ReadOnlySpan<byte> command, ulong index)
@@ -123,6 +136,8 @@ internal sealed class KeyReservations(uint group, StateMachine machine, RaftCore
             Remove(partition, queue, static _ => true, ReservationAnswer.NotYet);
         NextDeadline = long.MaxValue;
     }
+
+    private long GrantTimeOf(uint partition, ulong id) => _queues[partition].Granted.Find(granted => granted.Id == id)?.GrantedAt ?? long.MaxValue;
 
     private void End(uint partition, ulong id)
     {

@@ -1,3 +1,4 @@
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Transactions;
 
@@ -6,22 +7,21 @@ namespace RaftKv.Consensus.Groups.Transactions;
 /// <summary>One attempt of a transaction in a <see cref="ReservationQueue"/>. Times are monotonic nanoseconds.</summary>
 internal sealed class Reservation
 {
-    /// <summary>Longest time from the grant to the end.</summary>
-    public const long MaxLifetime = MaxWait + (ReserveKeysCommand.MaxDuration * 1_000_000L);
-
     /// <summary>Longest time without an answer. A waiting caller then asks again, so a dead one leaves the queue.</summary>
     private const long MaxWait = 200_000_000;
 
-    /// <summary>Approximate memory beside the command.</summary>
-    private const int OwnBytes = 512;
+    /// <summary>Approximate memory of a reservation and of each interval, beside the command and the keys.</summary>
+    private const int OwnBytes = 512, IntervalBytes = 80;
 
     private readonly long _duration;
+    private readonly MemoryLane.Reservation _memory;
 
-    public Reservation(Operation request, ReserveKeysCommand command, long now)
+    public Reservation(Operation request, ReserveKeysCommand command, MemoryLane.Reservation memory, long now)
     {
         (Request, Id, Reads, Writes) = (request, command.Id, command.Reads, command.Writes);
         (BeganAt, _duration) = (now - (command.Age * 1_000_000L), command.Duration * 1_000_000L);
-        (Deadline, Bytes) = (Math.Min(now + MaxWait, request.Deadline), OwnBytes + request.Command.Length);
+        (Deadline, _memory) = (Math.Min(now + MaxWait, request.Deadline), memory);
+        Bytes = OwnBytes + (2 * request.Command.Length) + (IntervalBytes * (Reads.Count + Writes.Count));
     }
 
     public ulong Id { get; }
@@ -56,6 +56,13 @@ internal sealed class Reservation
 
     public void Grant(long now, ulong lastIndex) =>
         (GrantedAt, AwaitedIndex, Deadline) = (now, lastIndex, Math.Min(now + MaxWait, Request!.Deadline));
+
+    /// <summary>Frees the memory, and answers a request that still waits.</summary>
+    public void End(ReservationAnswer answer, long now)
+    {
+        _memory.Dispose();
+        Answer(answer, now);
+    }
 
     /// <summary>Completes the request, unless it has its answer.</summary>
     public void Answer(ReservationAnswer answer, long now)

@@ -2,11 +2,11 @@ using RaftKv.Engine.State.Commands.Transactions;
 
 namespace RaftKv.Consensus.Groups.Transactions;
 
-/// <summary>The reservations of one partition. Its limits bound the memory and the comparisons that a tenant can cause.</summary>
+/// <summary>The reservations of one partition. Its limits bound the comparisons that a tenant can cause.</summary>
 /// <remarks>Invariant: no reservation passes the oldest waiting one if they conflict (<c>KeyReservationTests</c>).</remarks>
 internal sealed class ReservationQueue
 {
-    private const int MaxGranted = 64, MaxWaitingBytes = 512 << 10;
+    private const int MaxGranted = 64, MaxWaiting = 900;
 
     /// <summary>Number of the oldest waiting reservations that a later one is compared with.</summary>
     private const int MaxCompared = 16;
@@ -21,14 +21,14 @@ internal sealed class ReservationQueue
 
     public bool IsEmpty => Granted.Count + _waiting.Count == 0;
 
-    /// <summary>Adds a reservation. A full queue refuses its youngest ones.</summary>
+    /// <summary>Adds a reservation. A full queue refuses its youngest one.</summary>
     public void Add(Reservation reservation, long now)
     {
         _hasChanged = true;
         _waiting.Insert(_waiting.FindLastIndex(other => other.BeganAt <= reservation.BeganAt) + 1, reservation);
-        while (_waiting.Sum(static waiting => waiting.Bytes) > MaxWaitingBytes)
+        if (_waiting.Count > MaxWaiting)
         {
-            _waiting[^1].Answer(ReservationAnswer.Refused, now);
+            _waiting[^1].End(ReservationAnswer.Refused, now);
             _waiting.RemoveAt(_waiting.Count - 1);
         }
     }
@@ -44,7 +44,7 @@ internal sealed class ReservationQueue
         {
             if (!matches(reservation))
                 return false;
-            reservation.Answer(answer, now);
+            reservation.End(answer, now);
             return true;
         }
     }

@@ -129,9 +129,9 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
             return GateDecision.Propose;
         if (HasReservations)
         {
-            isHeld |= Reservations.MustWait(command, since, out var isCommit);
+            isHeld |= Reservations.MustWait(command, since, out var passesAfter);
             // The commit passes only requests that may be waiting for its reservation. Overlapping commits would starve the older ones.
-            if (isCommit && !isHeld && !IsPreparing() && !(isTransaction && IsAwaited(since - Reservation.MaxLifetime)))
+            if (passesAfter is { } after && !isHeld && !IsPreparing() && !(isTransaction && IsAwaited(after)))
                 return GateDecision.Propose;
             isHeld |= IsReserved(_delayedPartitions, _scope.Partitions, since);
         }

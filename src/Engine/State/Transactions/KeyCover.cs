@@ -20,6 +20,9 @@ public sealed class KeyCover
     /// <summary>The last key of an interval without an end.</summary>
     public static ReadOnlyMemory<byte> NoEnd { get; } = Enumerable.Repeat(byte.MaxValue, MaxKeyBytes).ToArray();
 
+    /// <summary>Number of intervals.</summary>
+    public int Count => _intervals.Count;
+
     /// <summary>Covers intervals in any order. If there are too many, the neighbours with the longest common prefixes are joined.</summary>
     public static KeyCover Of(IEnumerable<(ReadOnlyMemory<byte> First, ReadOnlyMemory<byte> Last)> intervals)
     {

@@ -8,6 +8,7 @@ using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Custom;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Hosting.Requests;
@@ -117,6 +118,9 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
         else
         {
             Check(ref command[0], command[CommandEnvelope.Size..], index);
+            if (kind == CommandKind.ReserveKeys && grant.Role == TokenRole.ReadOnly
+                && !ReserveKeysCommand.TryLimitToReader(command[CommandEnvelope.Size..]))
+                Refusal ??= ReadOnlyToken;
         }
     }
 
@@ -152,8 +156,6 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
             Refusal = NotForClients;
         else if (!kind.IsReadOnly() && (grant.Role == TokenRole.ReadOnly || operation.Kind != OperationKind.Write))
             Refusal = grant.Role == TokenRole.ReadOnly ? ReadOnlyToken : NotForClients;
-        else if (kind == CommandKind.ReserveKeys && grant.Role == TokenRole.ReadOnly)
-            Refusal = ReadOnlyToken;
         if (Refusal is not null)
             return;
         Operations += kind == CommandKind.QueueExchange && QueueExchangeCommand.TryRead(body, out var adding) ? Math.Max(adding.MessageCount, 1) : 1;

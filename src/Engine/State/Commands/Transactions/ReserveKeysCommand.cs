@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
@@ -31,13 +32,15 @@ public readonly ref struct ReserveKeysCommand : ICommand<ReserveKeysCommand>
         ForClients = CommandDefinition.IsWellFormed<ReserveKeysCommand>,
     };
 
-    /// <summary>Maximum of <see cref="Duration"/>.</summary>
-    public const uint MaxDuration = 500;
+    /// <summary>Maximum of <see cref="Duration"/>. It is half the default timeout of the writes that wait.</summary>
+    public const uint MaxDuration = 2_500;
+
+    private const uint MaxReaderAge = 2_000, MaxReaderDuration = 500;
 
     /// <summary>A random number of the attempt.</summary>
     public ulong Id { get; init; }
 
-    /// <summary>Milliseconds since the transaction began.</summary>
+    /// <summary>Milliseconds since the transaction began, without its last run.</summary>
     public uint Age { get; init; }
 
     /// <summary>Milliseconds from the answer until the reservation ends by itself.</summary>
@@ -56,6 +59,16 @@ public readonly ref struct ReserveKeysCommand : ICommand<ReserveKeysCommand>
             return false;
         command = new ReserveKeysCommand { Id = id, Age = age, Duration = duration, Reads = reads, Writes = writes };
         return reader.AtEnd && duration <= MaxDuration;
+    }
+
+    /// <summary>Lowers the age and the duration for a caller that may only read. Returns false if the body is malformed or names writes.</summary>
+    public static bool TryLimitToReader(Span<byte> body)
+    {
+        if (!TryRead(body, out var command) || command.Writes.Count > 0)
+            return false;
+        BinaryPrimitives.WriteUInt32LittleEndian(body[sizeof(ulong)..], Math.Min(command.Age, MaxReaderAge));
+        BinaryPrimitives.WriteUInt32LittleEndian(body[(sizeof(ulong) + sizeof(uint))..], Math.Min(command.Duration, MaxReaderDuration));
+        return true;
     }
 
     /// <summary>Replaces the answer in the result of the state machine.</summary>
