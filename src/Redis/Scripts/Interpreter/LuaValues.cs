@@ -12,7 +12,7 @@ internal static class LuaValues
 
     public const int MaxPrintable = 1024;
 
-    private const int FieldBytes = 56;
+    private const int FieldBytes = 60;
     private static readonly string[] SingleBytes = [.. Enumerable.Range(0, 256).Select(code => ((char)code).ToString())];
 
     public static bool IsNil(this LuaValue value) => value.Type == LuaValueType.Nil;
@@ -66,22 +66,24 @@ internal static class LuaValues
     }
 
     /// <summary>Estimates the bytes that an assignment allocates. Both parts of a table double when they are full.</summary>
-    public static long GrowthFor(this LuaTable table, LuaValue key)
+    /// <param name="capacity">The number of fields for which the table was created, if known.</param>
+    public static long GrowthFor(this LuaTable table, LuaValue key, int capacity = 0)
     {
         const int MaxArrayGap = 4096, SmallCount = 256;
         var (index, slots) = (key.AsIndex(), table.GetArraySpan().Length);
         if (index > 0 && index <= slots + Math.Min(slots, MaxArrayGap))
             return index <= slots ? 0 : (long)BitOperations.RoundUpToPowerOf2((uint)index) * SlotBytes;
         var fields = LuaInternals.UsedFields(table);
-        return fields >= SmallCount && BitOperations.IsPow2(fields) && !table.TryGetValue(key, out _) ? 2L * fields * FieldBytes : 0;
+        var isFull = fields >= Math.Max(SmallCount, capacity) && BitOperations.IsPow2(fields);
+        return isFull && !table.TryGetValue(key, out _) ? 2L * fields * FieldBytes : 0;
     }
 
     /// <summary>Assigns a value without metamethods.</summary>
-    public static void Set(this ScriptRun run, LuaTable table, LuaValue key, LuaValue value)
+    public static void Set(this ScriptRun run, LuaTable table, LuaValue key, LuaValue value, int capacity = 0)
     {
         if (key.IsNil() || (key.Type == LuaValueType.Number && double.IsNaN(key.Read<double>())))
             throw run.Error(key.IsNil() ? "table index is nil" : "table index is NaN");
-        run.Budget.Reserve(table.GrowthFor(key));
+        run.Budget.Reserve(table.GrowthFor(key, capacity));
         run.Budget.Spend(16);
         table[key] = value;
     }

@@ -40,7 +40,7 @@ internal ref struct MessagePackDecoder(ScriptRun run, ReadOnlySpan<char> input)
         var count = Available(length);
         var table = run.Budget.NewTable(isMap ? 0 : count, isMap ? count : 0);
         for (var i = 1; i <= count; i++)
-            run.Set(table, isMap ? Read(depth + 1) : i, Read(depth + 1));
+            run.Set(table, isMap ? Read(depth + 1) : i, Read(depth + 1), count);
         return table;
     }
 

@@ -54,7 +54,7 @@ internal ref struct ReplyDecoder(ScriptRun run, ReadOnlySpan<byte> reply)
     {
         var table = run.Budget.NewTable(0, count);
         for (var i = 0; i < count; i++)
-            run.Set(table, Read(), hasValues ? Read() : true);
+            run.Set(table, Read(), hasValues ? Read() : true, count);
         return table;
     }
 
