@@ -83,6 +83,71 @@ public sealed class BusyKeyTests(ITestOutputHelper output)
         stage.Until(() => update.IsCompletedSuccessfully, "the other updates end", 700 * Millisecond);
     });
 
+    [Theory]
+    [InlineData(700, "1")]
+    [InlineData(2_200, "1")]
+    [InlineData(1_500, "1 2")]
+    public void A_slow_delegate_gets_its_turn_and_the_other_callers_outlast_it(int milliseconds, string keys) => Play(3, 2, 5, stage =>
+        Repeat(stage, stage.Machines, 5 * Second, (tenant, caller) =>
+            caller == 0 ? tenant.IncrementAsync("1").AsTask() : UpdateSlowlyAsync(tenant, caller == 1 ? milliseconds : 1, keys)));
+
+    [Fact]
+    public void Too_many_slow_callers_waste_no_turn_and_fail_no_quick_one() => Play(1, 2, 5, stage =>
+    {
+        var committed = 0;
+        Repeat(stage, Enumerable.Repeat(stage.Machines[0], 20), 15 * Second, async (tenant, caller) =>
+        {
+            await tenant.Client.Clock.DelayAsync(TimeSpan.FromMilliseconds(10 + (100 * caller)), default).ConfigureAwait(false);
+            var update = UpdateSlowlyAsync(tenant, caller == 0 ? 1 : 1_000, "1");
+            await update.ConfigureAwait(caller == 0 ? ConfigureAwaitOptions.None : ConfigureAwaitOptions.SuppressThrowing);
+            committed += caller > 0 && update.IsCompletedSuccessfully ? 1 : 0;
+        });
+        Assert.InRange(committed, 10, 22);
+    });
+
+    [Fact]
+    public void A_key_stays_reserved_while_its_caller_waits_for_another_partition() => Play(3, 2, 5, stage =>
+        Repeat(stage, [.. stage.Machines, .. stage.Machines], 6 * Second, (tenant, caller) =>
+            caller == 0 ? UpdateSlowlyAsync(tenant, 10, "1 2")
+            : caller < 3 ? tenant.IncrementAsync("1").AsTask() : UpdateSlowlyAsync(tenant, 200, "2")));
+
+    [Fact]
+    public void A_node_without_a_connection_to_the_leader_gets_its_turns_through_a_relay() => Play(3, 2, 5, stage =>
+    {
+        var leader = stage.AwaitLeader();
+        var relayed = stage.Others(leader)[0];
+        stage.CutOneWay(leader, relayed);
+        stage.CutOneWay(relayed, leader);
+        stage.AskUntilDone(relayed, "SET", "session", "open");
+        Repeat(stage, [relayed], Second, (tenant, _) => tenant.UpdateAsync("1", Next));
+        var before = stage.Saw(Engine.Sometimes.RequestRelayed);
+        var done = Repeat(stage, stage.Machines, 2 * Second, (tenant, _) => tenant.UpdateAsync("1", Next));
+        Assert.True(5 * done.Min() >= done.Sum());
+        Assert.True(stage.Saw(Engine.Sometimes.RequestRelayed) - before >= done.Min());
+    });
+
+    [Theory]
+    [InlineData("1", false)]
+    [InlineData("1", true)]
+    [InlineData("2", false)]
+    [InlineData("2", true)]
+    public void The_second_batch_runs_although_the_key_of_the_failed_condition_is_busy(string key, bool writes) => Play(3, 2, 5, stage =>
+    {
+        var leader = stage.AwaitLeader();
+        var done = Repeat(stage, [stage.Others(leader)[0], leader, leader], 2 * Second,
+            (tenant, caller) => caller == 0 ? FailConditionAsync(tenant) : tenant.IncrementAsync("1").AsTask());
+        Assert.True(done.Min() >= 15);
+
+        async Task FailConditionAsync(Tenant tenant)
+        {
+            using TenantBatch batch = tenant.CreateBatch(), otherwise = tenant.CreateBatch();
+            batch.Require("1 absent", 0).RequireValue("1", "never").Increment("1");
+            var result = await tenant.TransactAsync(batch, writes ? otherwise.Increment(key) : otherwise.Get(key)).ConfigureAwait(false);
+            Assert.Equal((false, 1), (result.Succeeded, result.FailedCondition));
+            Assert.Single(result.Items);
+        }
+    });
+
     [Fact]
     public void No_commit_begins_in_the_last_round_trip() => Play(3, 30, 5, stage =>
     {
@@ -109,6 +174,13 @@ public sealed class BusyKeyTests(ITestOutputHelper output)
     });
 
     private static string Next(string? number) => $"{int.Parse(number ?? "0", CultureInfo.InvariantCulture) + 1}";
+
+    private static Task UpdateSlowlyAsync(Tenant tenant, int milliseconds, string keys) => tenant.TransactAsync(async tx =>
+    {
+        foreach (var key in keys.Split(' '))
+            tx.Put(key, Next((await tx.GetAsync(key).ConfigureAwait(false))?.Text));
+        await tenant.Client.Clock.DelayAsync(TimeSpan.FromMilliseconds(milliseconds), default).ConfigureAwait(false);
+    });
 
     /// <summary>The first run finds the keys. The second has them reserved, unless an earlier vote still holds one.</summary>
     private static async Task TransactAsync(Tenant tenant, Func<TenantTransaction, Task> action)
