@@ -33,6 +33,9 @@ public sealed class RaftKvRedisOptions
     /// </summary>
     public bool RequireToken { get; set; }
 
+    /// <summary>True to refuse EVAL, its variants and SCRIPT LOAD, so that no client runs Lua in this process. Defaults to false.</summary>
+    public bool DisableScripts { get; set; }
+
     /// <summary>
     /// Maximum number of connections at both addresses together. Defaults to 1,000. The port never takes more than a quarter of the files and
     /// sockets that the process may open beside those of .NET and the node, unless that is less than 8.

@@ -125,6 +125,7 @@ internal sealed partial class RedisPortService(
             MaxClients = Math.Min(settings.MaxClients, DescriptorBudget.OfProcess().MaxEmbeddedClients),
             MaxMemory = settings.MaxClientBytes,
             RequiresToken = settings.RequireToken,
+            AllowsScripts = !settings.DisableScripts,
             InitialEvents = settings.NotifyKeyspaceEvents is { } flags ? KeyEventSetting.Parse(flags) : null,
         }.Build();
         _host = new RespHost(server, plain, tls, certificate, forgiving);

@@ -19,6 +19,10 @@ public interface IOperationExecutor
     /// </summary>
     bool TryReadLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header);
 
+    /// <summary>Like <see cref="TryReadLocal"/>, but at any replica and without any promise. The caller must have the result checked.</summary>
+    bool TryGuessLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header) =>
+        TryReadLocal(route, key, value, out found, out header);
+
     /// <summary>
     /// Like <see cref="TryReadLocal"/>, for an encoded scan. It can take milliseconds, so a shard's thread must not call it. After false, the
     /// result is undefined.

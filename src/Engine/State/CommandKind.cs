@@ -375,4 +375,11 @@ public enum CommandKind : byte
     // More of restores
     [SinceLevel(5)]
     RestoreDates = 232,
+
+    // Scripts: 240 and 241
+    [SinceLevel(5)]
+    Expected = 240,
+
+    [SinceLevel(5)]
+    Rehearsal = 241,
 }

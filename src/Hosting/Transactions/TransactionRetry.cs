@@ -60,6 +60,13 @@ internal sealed class TransactionRetry(TenantClient client, long nanoseconds) : 
     /// <exception cref="UnavailableException">The first attempt has left no time for it.</exception>
     public void BeginCommit(TenantBatch batch)
     {
+        if (BeginCommit() is { } id)
+            batch.EndReservation(id);
+    }
+
+    /// <summary>For a caller that encodes its own batch. Returns the reservation that the last command must end; null if there is none.</summary>
+    public ulong? BeginCommit()
+    {
         if (LeftUntilCommit <= TimeSpan.Zero && (HasConflicted || LongestRun <= Timeout))
         {
             throw HasConflicted ? new TransactionConflictException(_changedKey, _conflicts + 1, Elapsed) : new UnavailableException(
@@ -67,8 +74,7 @@ internal sealed class TransactionRetry(TenantClient client, long nanoseconds) : 
         }
 
         _commitBegan = Elapsed;
-        if (_reservation is not null)
-            batch.EndReservation(_reservation.Id);
+        return _reservation?.Id;
     }
 
     /// <summary>Waits after a failed attempt until the next one may begin.</summary>

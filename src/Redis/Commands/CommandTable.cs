@@ -25,6 +25,7 @@ internal static class CommandTable
         .. StreamRows.Create(),
         .. LockRows.Create(static () => Index!),
         .. TransactionRows.Create(),
+        .. ScriptRows.Create(),
         .. ChannelRows.Create(),
         .. ConnectionRows.Create(),
         .. ServerRows.Create(static () => Index!),

@@ -2,7 +2,9 @@ using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Sockets;
 using RaftKv.Hosting.Ports;
+using RaftKv.Redis.Commands;
 using RaftKv.Redis.Execution;
+using RaftKv.Redis.Scripts;
 
 namespace RaftKv.Redis.Connections;
 
@@ -36,6 +38,7 @@ internal sealed class RespServer : IClients
     {
         _reactorOf = reactorOf ?? (static (_, _) => null);
         Context = context;
+        context.Scripts = new ScriptService(context, CommandTable.Index);
         Slots = CreateSlots(DefaultMaxClients);
         Memory = new ClientMemory(maxMemory ?? ClientMemory.DefaultLimit, () => _clients.Values, context.Logger);
         // One pump keeps two cores busy with sends, which are most of the work. More threads would take the cores from the shards.

@@ -89,6 +89,9 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
                 return CommandProgress.AwaitsPause;
             if (!session.MultiExec.IsOpen && command.AsksNodesWhen?.Invoke(session, arguments) is true)
                 return pending.Count == 0 || pending.Order.AreQuestions ? AskNodes(command, arguments) : CommandProgress.AwaitsReplies;
+            var followsScript = pending.Order.AreScripts && pending.Count > 0 && context.Scripts!.CanFollow(session, command);
+            if ((command.IsScript || followsScript) && !session.MultiExec.IsOpen && KeysFit(command, arguments))
+                return pending.Count == 0 || followsScript ? RunAsScript(command, arguments) : CommandProgress.AwaitsReplies;
         }
 
         if (command is null || session.MultiExec.IsOpen || !command.AcceptsCount(arguments.Count) || !command.NeedsGroup(session, arguments)
@@ -209,6 +212,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
     public void DropResult(RespOperation operation)
     {
         session.Blocked?.Leave();
+        (operation.Plan.Steps as ScriptedCommand)?.Finish(session);
         foreach (var message in ExecReplies.MessagesOf(operation))
             message.PublishOnce(session);
         if (operation.AuditAction is { } action)
@@ -329,6 +333,31 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         return CommandProgress.ExecutedLocally;
     }
 
+    /// <summary>Executes a script, or a command that keeps its place behind one.</summary>
+    private CommandProgress RunAsScript(RespCommand command, RespArguments arguments)
+    {
+        var plan = command.IsScript ? command.Encode!(session, arguments, _sink) : context.Scripts!.Plan(session, command, arguments);
+        if (plan.Error is not null)
+        {
+            // A script that does not compile has taken time too.
+            if (pending.Count == 0)
+                session.CountOperation(arguments[1].Length);
+            return Refuse(command, plan.Error);
+        }
+
+        AddScripted(pending.Rent(), plan);
+        session.OnCommandExecuted();
+        return CommandProgress.ExecutedLocally;
+    }
+
+    private void AddScripted(RespOperation operation, in ReplyPlan plan)
+    {
+        operation.Kind = OperationKind.Read;
+        operation.ReplyBytes = ((ScriptedCommand)plan.Steps!).ArgumentBytes;
+        session.CountOperation(operation.ReplyBytes);
+        AddPending(operation, plan);
+    }
+
     /// <summary>Reads one key on this thread, without a hop to the shard, while this node holds the group's lease.</summary>
     private bool TryReadLocally(RespCommand command, RespArguments arguments, PartitionRoute route)
     {
@@ -435,6 +464,11 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         if (!session.MultiExec.TryExecute(session, _sink, operation, out var plan, out var keys, out var isOnePartition, out var writes))
         {
             pending.Return(operation);
+        }
+        else if (plan.Steps is ScriptedCommand)
+        {
+            AwaitsExec = _isExclusive = true;
+            AddScripted(operation, plan);
         }
         else if (plan.IsLocal)
         {

@@ -217,7 +217,7 @@ internal sealed class ExecReplies
             else if (answer.Plan.Write is { } write)
                 write(session, operation, answer.Plan, ref results);
             else
-                WriteLocal(session, answer, ref room);
+                WriteLocal(session, answer.Local!, ArgumentsOf(answer), ref room);
         }
     }
 
@@ -225,7 +225,7 @@ internal sealed class ExecReplies
     /// Executes a command that the node answers itself. It runs only now, so a refused EXEC does not change the
     /// connection.
     /// </summary>
-    private void WriteLocal(RespSession session, Answer answer, ref long room)
+    public static void WriteLocal(RespSession session, RespCommand command, RespArguments arguments, ref long room)
     {
         if (room <= 0)
         {
@@ -235,8 +235,10 @@ internal sealed class ExecReplies
         }
 
         var before = session.Writer.Written;
-        var ranges = CollectionsMarshal.AsSpan(_localRanges).Slice(answer.FirstRange, answer.RangeCount);
-        answer.Local!.Handle!(session, new RespArguments(CollectionsMarshal.AsSpan(_localBytes), ranges));
+        command.Handle!(session, arguments);
         room -= session.Writer.Written - before;
     }
+
+    private RespArguments ArgumentsOf(Answer answer) =>
+        new(CollectionsMarshal.AsSpan(_localBytes), CollectionsMarshal.AsSpan(_localRanges).Slice(answer.FirstRange, answer.RangeCount));
 }

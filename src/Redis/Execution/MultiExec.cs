@@ -60,20 +60,21 @@ internal sealed class MultiExec : IDisposable
     private bool _isInvalid;
     private bool _hasMissedWatch;
 
-    // Number of queued commands that the node answers itself, of queued PUBLISH commands, and of queued scans.
+    // Number of queued commands that the node answers itself, and of queued PUBLISH commands, scans and scripts.
     private int _local;
     private int _published;
     private int _scans;
+    private int _scripts;
 
     /// <summary>Memory of the queue and of the watched keys, bytes.</summary>
     public long Bytes => _bytes.Capacity + _watchedBytes + ((long)Unsafe.SizeOf<Queued>() * _queued.Capacity)
         + ((long)Unsafe.SizeOf<ArgumentRange>() * _ranges.Capacity);
 
     /// <summary>True if EXEC may be encoded while earlier commands are in flight: the node itself has no part in it.</summary>
-    public bool IsIndependent => _local + _published + _scans == 0;
+    public bool IsIndependent => _local + _published + _scans + _scripts == 0;
 
     /// <summary>True if the node's own part of the EXEC may take long.</summary>
-    public bool IsSlow(RespSession session) => _local + _published + _scans > MaxFastLocal
+    public bool IsSlow(RespSession session) => _local + _published + _scans > MaxFastLocal || _scripts > 0
         || (_published > 0 && session.Server.Channels.IsSlow(session.ChannelScope, GlobPattern.MaxBytes));
 
     public int Count => _queued.Count;
@@ -150,6 +151,7 @@ internal sealed class MultiExec : IDisposable
 
         _local += command.EncodeInMulti is null ? 1 : 0;
         _scans += command.IsScan ? 1 : 0;
+        _scripts += command.IsScript ? 1 : 0;
         _published += command.HasNoKeys ? 1 : 0;
         _queued.Add(new Queued(command, _ranges.Count, arguments.Count));
         for (var i = 0; i < arguments.Count; i++)
@@ -213,6 +215,14 @@ internal sealed class MultiExec : IDisposable
             session.Writer.NullArray();
             Discard();
             return false;
+        }
+
+        if (_scripts > 0)
+        {
+            plan = session.Server.Scripts!.PlanExec(session, _queued.ConvertAll(q => (q.Command, ArgumentsOf(q).ToArrays())),
+                [.. _watched.Select(static w => new WatchedRevision(w.Keys, w.Key, w.Revision))]);
+            Discard();
+            return true;
         }
 
         var database = session.Database;
@@ -379,7 +389,7 @@ internal sealed class MultiExec : IDisposable
         QueuedDatabase = null;
         _queued.Clear();
         _ranges.Clear();
-        (_local, _published, _scans) = (0, 0, 0);
+        (_local, _published, _scans, _scripts) = (0, 0, 0, 0);
         // An idle connection does not keep the memory of a long queue.
         if (_bytes.Capacity > KeptBytes)
             _bytes.Dispose();

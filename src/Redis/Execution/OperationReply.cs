@@ -11,12 +11,13 @@ internal static class OperationReply
     /// <summary>Writes the reply. False if the command needs another step, which the operation then holds.</summary>
     public static bool Write(RespSession session, RespOperation operation)
     {
-        if (operation.IsPartitionDivided && !operation.Plan.IsLocal)
+        // An operation that no group gets has the status of its last use.
+        var isLocal = operation.Plan.IsLocal || operation.Plan.Steps is ScriptedCommand;
+        if (operation.IsPartitionDivided && !isLocal)
             return operation.Plan.Steps?.ContinueAfterSplit(session, operation) ?? SeparatedKeys.Refuse(session, operation);
-        if (operation.Plan.HandlesFailures || operation.Plan.IsLocal)
+        if (operation.Plan.HandlesFailures || isLocal)
         {
-            var result = operation.Status == OperationStatus.Completed && !operation.Plan.IsLocal
-                ? new ResultCursor(operation, isBatch: false) : default;
+            var result = operation.Status == OperationStatus.Completed && !isLocal ? new ResultCursor(operation, isBatch: false) : default;
             return operation.Plan.Write!(session, operation, operation.Plan, ref result);
         }
 
@@ -33,19 +34,21 @@ internal static class OperationReply
             case OperationStatus.Unavailable or OperationStatus.OutcomeUnknown when operation.Plan.PossibleEffect is { } pending:
                 session.Writer.Error($"UNKNOWN {pending}: {operation.Reason}");
                 break;
-            case OperationStatus.Unavailable:
-                session.Writer.Error(operation.Refusal!.ToRedisError());
-                break;
-            case OperationStatus.OutcomeUnknown when operation.Kind == OperationKind.Write:
-                session.Writer.Error($"UNKNOWN the write may or may not have taken effect (request {operation.Request}): {operation.Reason}");
-                break;
-            case OperationStatus.OutcomeUnknown:
-                session.Writer.Error($"TRYAGAIN {operation.Reason}");
-                break;
             default:
-                Invariant.That(false, $"an operation was given back with status {operation.Status}");
+                session.Writer.Error(DescribeFailure(operation));
                 break;
         }
         return true;
+    }
+
+    /// <summary>Returns the error for an operation that has ended without a result.</summary>
+    public static string DescribeFailure(Operation operation)
+    {
+        if (operation.Status == OperationStatus.Unavailable)
+            return operation.Refusal!.ToRedisError();
+        Invariant.That(operation.Status == OperationStatus.OutcomeUnknown, $"an operation was given back with status {operation.Status}");
+        return operation.Kind == OperationKind.Write
+            ? $"UNKNOWN the write may or may not have taken effect (request {operation.Request}): {operation.Reason}"
+            : $"TRYAGAIN {operation.Reason}";
     }
 }

@@ -187,7 +187,9 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
                 operation.Deadline = deadline + operation.Plan.ExtraTimeout;
                 operation.WakesConnection = _prepared == 1;
                 operation.Stage = OperationStage.InFlight;
-                if (now < _refusesUntil && !HasLeader(operation))
+                if (operation.Plan.Steps is ScriptedCommand script)
+                    script.Submit(operation, this);
+                else if (now < _refusesUntil && !HasLeader(operation))
                     operation.Refuse(new(RefusalKind.NoLeader, "an earlier command of the pipeline got no answer in time; this one was not sent"));
                 else
                     executor.Submit(operation);

@@ -3,7 +3,7 @@ using RaftKv.Consensus.Groups;
 namespace RaftKv.Redis.Execution;
 
 /// <summary>
-/// Decides which operations of a connection may be in flight together: only reads, only writes, only questions to other nodes, or one
+/// Decides which operations of a connection may be in flight together: only reads, only writes, only questions to nodes, only scripts, or one
 /// <see cref="OperationChain"/> of reads and writes on one partition. Any other operation waits for the replies. Used by its connection only.
 /// </summary>
 /// <remarks>
@@ -18,6 +18,7 @@ internal sealed class PipelineOrder(IOperationExecutor executor, ResultLimits li
         Reads,
         Writes,
         Questions,
+        Scripts,
 
         /// <summary>A transaction over several partitions, which is ordered with nothing else.</summary>
         Transaction,
@@ -43,10 +44,13 @@ internal sealed class PipelineOrder(IOperationExecutor executor, ResultLimits li
 
     public bool AreQuestions => _mode == Mode.Questions;
 
+    public bool AreScripts => _mode == Mode.Scripts;
+
     /// <summary>Records an operation that begins while no other is in flight.</summary>
     public void Begin(RespOperation operation)
     {
         _mode = operation.Plan.IsLocal ? Mode.Questions
+            : operation.Plan.Steps is ScriptedCommand ? Mode.Scripts
             : operation.IsTransaction ? Mode.Transaction
             : operation.Kind == OperationKind.Write ? Mode.Writes : Mode.Reads;
         _lastRoute = operation.Route;
@@ -79,6 +83,8 @@ internal sealed class PipelineOrder(IOperationExecutor executor, ResultLimits li
     {
         if (operation.Plan.IsLocal)
             return AreQuestions;
+        if (operation.Plan.Steps is ScriptedCommand)
+            return AreScripts;
         if (operation.IsTransaction)
             return false;
         if (FitsChain(operation.Kind, operation.Route, operation.CanBeChained) && TryAppend(operation))
@@ -98,7 +104,7 @@ internal sealed class PipelineOrder(IOperationExecutor executor, ResultLimits li
 
     private bool FitsChain(OperationKind kind, PartitionRoute route, bool canBeChained)
     {
-        if (_mode is Mode.Reads or Mode.Questions or Mode.Transaction || !canBeChained)
+        if (_mode is Mode.Reads or Mode.Questions or Mode.Scripts or Mode.Transaction || !canBeChained)
             return false;
         var needsOrder = kind != OperationKind.Write || _followsLocalCommand || _readsInRow > 0;
         if (route != _lastRoute)

@@ -128,6 +128,9 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
 
     public bool IsExec { get; init; }
 
+    /// <summary>True for EVAL and its variants. <see cref="Encode"/> encodes nothing, and plans a <see cref="ScriptedCommand"/>.</summary>
+    public bool IsScript { get; init; }
+
     public bool IsWatch { get; init; }
 
     /// <summary>True for SELECT, which chooses the database of the following commands, also inside MULTI.</summary>

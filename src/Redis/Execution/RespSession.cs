@@ -84,6 +84,9 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     /// <summary>Null if no RENAME or COPY has begun since all commands were answered.</summary>
     public RenamedKeys? RenamedKeys { get; set; }
 
+    /// <summary>What <see cref="IScripts"/> keeps for the client; null before its first script.</summary>
+    public object? ScriptState { get; set; }
+
     public ReplyChannel Channel { get; } = new();
 
     public RespWriter Writer => Channel.Writer;
@@ -218,6 +221,10 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
         return null;
     }
 
+    /// <summary>Gives this session, which executes the commands of a script, the tenant and the rights of the script's caller.</summary>
+    public void ActFor(RespSession caller) =>
+        (Tenant, TenantId, ChannelScope, Grant, _databases) = (caller.Tenant, caller.TenantId, caller.ChannelScope, caller.Grant, caller._databases);
+
     private void Use(TokenGrant grant)
     {
         _tokenUse?.Dispose();
@@ -263,14 +270,22 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     {
         if (NeedsAuthentication)
             return command.IsAllowedWithoutToken ? null : Replies.NotAuthenticated;
-        if (Grant is { Role: TokenRole.ReadOnly } grant && command.NeedsWriteAccess)
-            return $"NOPERM The token '{grant.Name}' can only read, and '{command.Name}' needs a token with the role read-write";
+        if (Grant is not null && DescribeMissingRole(command) is { } missing)
+            return missing;
         if (IsInSubscribeMode && !command.IsAllowedWhileSubscribed)
             return $"ERR Can't execute '{command.Name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
-        if (command.Encode is null || command.IsLocalInMulti || command.IsAllowedWithoutToken)
-            return null;
+        return command.Encode is null || command.IsLocalInMulti || command.IsAllowedWithoutToken ? null : DescribeQuotaRefusal(command.IgnoresQuota);
+    }
+
+    /// <summary>Returns why the client's token does not allow a command, or null.</summary>
+    public string? DescribeMissingRole(RespCommand command) => Grant is { Role: TokenRole.ReadOnly } grant && command.NeedsWriteAccess
+        ? $"NOPERM The token '{grant.Name}' can only read, and '{command.Name}' needs a token with the role read-write" : null;
+
+    /// <summary>Returns which quota keeps the client from beginning an operation, or null.</summary>
+    public string? DescribeQuotaRefusal(bool ignoresOperations = false)
+    {
         // A connection counts for the default tenant only when it uses keys there, not on its way to another tenant.
-        var refusal = _limiter is null ? TryUseLimiter(Tenant, null) : command.IgnoresQuota ? null : _limiter.OperationRefusal;
+        var refusal = _limiter is null ? TryUseLimiter(Tenant, null) : ignoresOperations ? null : _limiter.OperationRefusal;
         return refusal is null ? null : $"{Replies.QuotaCode} {refusal}";
     }
 
@@ -289,6 +304,9 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
         // Counted in any case: EXEC is not refused, although its queued commands may have used up the quota.
         CountBytes(bytes);
     }
+
+    /// <summary>Counts work that is done already, even if the quota is used up.</summary>
+    public void CountOperations(int operations) => _limiter?.CountOperations(operations);
 
     /// <summary>Counts further bytes of an operation, such as its result.</summary>
     public void CountBytes(long bytes) => _limiter?.CountBytes(bytes);

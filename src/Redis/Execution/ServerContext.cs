@@ -57,6 +57,12 @@ internal sealed class ServerContext(IOperationExecutor executor, IKeyRouter keys
     /// <summary>True if every client needs a token, also for the default tenant.</summary>
     public bool RequiresToken { get; init; }
 
+    /// <summary>False if the operator has turned scripts off.</summary>
+    public bool AllowsScripts { get; init; } = true;
+
+    /// <summary>Set once, by the server.</summary>
+    public IScripts? Scripts { get; set; }
+
     /// <summary>Null if only the catalogue's tokens are valid.</summary>
     public AdministratorToken? Administrators { get; init; }
 
@@ -88,9 +94,13 @@ internal sealed class ServerContext(IOperationExecutor executor, IKeyRouter keys
 
     public ScanCursors Cursors { get; } = new(ScanCursors.CreateFirst());
 
-    /// <summary>Returns the answer to a question of another node: a published message, or the search for a cursor.</summary>
-    public byte[] AnswerNode(ReadOnlySpan<byte> question) =>
-        question is [CursorExchange.Mark, ..] ? CursorExchange.Answer(Cursors, question) : Publication.EncodeAnswer(Channels.Receive(question));
+    /// <summary>Returns the answer to a question of another node: a published message, a script, or the search for a cursor.</summary>
+    public byte[] AnswerNode(ReadOnlySpan<byte> question) => question switch
+    {
+        [CursorExchange.Mark, ..] => CursorExchange.Answer(Cursors, question),
+        [IScripts.Mark, ..] => Scripts?.Answer(question) ?? [],
+        _ => Publication.EncodeAnswer(Channels.Receive(question)),
+    };
 
     public AdministrationLog Administration { get; init; } = new(logger, TimeProvider.System);
 

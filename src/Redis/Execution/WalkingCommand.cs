@@ -110,7 +110,7 @@ internal abstract class WalkingCommand : SteppedCommand
     protected sealed override bool Continue(RespSession session, RespOperation operation, ref ResultCursor results)
     {
         // Only a plan that handles failures gets here without a result.
-        if (operation.Status != OperationStatus.Completed)
+        if (operation.Status is OperationStatus.Unavailable or OperationStatus.OutcomeUnknown)
         {
             WriteFailure(session, operation.Refusal!.ToRedisError());
             return true;

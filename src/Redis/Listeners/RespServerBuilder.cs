@@ -20,6 +20,8 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
     /// <inheritdoc cref="ServerContext.RequiresToken"/>
     public bool RequiresToken { get; init; }
 
+    public bool AllowsScripts { get; init; } = true;
+
     /// <summary>Null if only the catalogue's tokens are valid.</summary>
     public AdministratorToken? Administrators { get; init; }
 
@@ -53,6 +55,7 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
             Administration = administration,
             Metrics = node.Metrics.Requests,
             RequiresToken = RequiresToken,
+            AllowsScripts = AllowsScripts,
             Administrators = administrators,
             Logins = node.Parts.Logins,
             TokenUses = CreateTokenUses(node, administrators, logger),

@@ -1,3 +1,6 @@
+using System.Runtime.InteropServices;
+using RaftKv.Engine.Buffers;
+
 namespace RaftKv.Redis.Protocol;
 
 /// <summary>Position of an argument, relative to the start of its command.</summary>
@@ -18,6 +21,28 @@ internal readonly ref struct RespArguments
     }
 
     public int Count => _ranges.Length;
+
+    /// <summary>Returns a view of separate arguments. It replaces the content of the buffer and the list.</summary>
+    public static RespArguments Join(byte[][] arguments, PooledBuffer bytes, List<ArgumentRange> ranges)
+    {
+        bytes.Clear();
+        ranges.Clear();
+        foreach (var argument in arguments)
+        {
+            ranges.Add(new ArgumentRange(bytes.Length, argument.Length));
+            bytes.Write(argument);
+        }
+
+        return new(bytes.Span, CollectionsMarshal.AsSpan(ranges));
+    }
+
+    public byte[][] ToArrays()
+    {
+        var copies = new byte[Count][];
+        for (var i = 0; i < copies.Length; i++)
+            copies[i] = this[i].ToArray();
+        return copies;
+    }
 
     /// <summary>Returns the command that begins at an argument.</summary>
     public RespArguments From(int index) => new(_bytes, _ranges[index..]);

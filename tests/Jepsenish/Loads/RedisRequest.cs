@@ -11,6 +11,9 @@ namespace RaftKv.Tests.Jepsenish.Loads;
 /// </summary>
 internal sealed record RedisRequest(string Pattern, DataKind? Kind, Bulk Bulk) : LoadRequest(Pattern, Kind, Bulk)
 {
+    /// <summary>SHA-1 of the script <c>return</c>.</summary>
+    private const string EmptyScript = "63143b6f8007b98c53ca2149822777b3566f9241";
+
     public static IReadOnlyList<RedisRequest> All { get; } =
     [
         .. For(null,
@@ -33,6 +36,8 @@ internal sealed record RedisRequest(string Pattern, DataKind? Kind, Bulk Bulk) :
                 "GETBIT $key $bytes", "SETBIT $newKey $bytes 1", "BITCOUNT $key", "BITPOS $key 1", "BITFIELD $key [INCRBY u8 $bytes 1]",
                 "BITFIELD_RO $key [GET u8 $bytes]", "LOCK.ACQUIRE $newName owner 60000", "LOCK.WITH $lease $token SET $leasedKey $value",
                 "LOCK.ACQUIRE lock owner 5000; LOCK.RENEW lock owner 5000; LOCK.INFO lock; LOCK.RELEASE lock owner",
+                "EVAL return(redis.call('GETSET',unpack(ARGV))) 0 $key $value", "EVAL_RO return(redis.call('MGET',unpack(ARGV))) 0 [$anyKey]",
+                $"EVAL return 0; EVALSHA {EmptyScript} 0 $value; EVALSHA_RO {EmptyScript} 0",
                 "LOCK.GUARD {0}guarded {0}lock; LOCK.UNGUARD {0}guarded", "LEASE.GRANT $newName 60000; LEASE.LIST",
                 "LEASE.SET $lease $token $leasedKey $value; LEASE.KEEPALIVE $lease $token 600000", "LEASE.REVOKE $lease $token",
             ]),

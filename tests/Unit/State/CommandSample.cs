@@ -161,6 +161,8 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.WatchGroup] = new(into => WatchGroupCommand.Encode(into, 0, "key"u8)) { Address = 0 },
         [CommandKind.Watch] = new(into => WatchCommand.Encode(into, 0, 1 << 20, isWhole: false, [])),
         [CommandKind.Batch] = new(into => EncodeBatch(into, PutNumber, AppendText)),
+        [CommandKind.Expected] = new(RehearsalTests.Expect(AppendText, new Prediction(Time: 1))),
+        [CommandKind.Rehearsal] = new(RehearsalTests.Rehearse(AppendText)),
         [CommandKind.Required] = new(into => EncodeRequired(into, AppendText)),
         [CommandKind.GroupBatch] = new(into => GroupBatchCommand.Encode(into, BothPartitions(AppendText))),
         [CommandKind.PrepareTransaction] = new(into =>

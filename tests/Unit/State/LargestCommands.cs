@@ -115,6 +115,8 @@ internal static class LargestCommands
         CommandKind.ElementRandom => On(Hash(Many), into => ElementRandomCommand.Encode(into, ValueKind.Hash, Key, -Most / 2, 1, namesOnly: false)),
         CommandKind.ElementRequire => On(Apply(into => ElementPutCommand.Encode(into, ValueKind.Hash, Key, "f"u8, new byte[LongestValue])),
             into => ElementRequireCommand.Encode(into, ValueKind.Hash, Key, "f"u8, exists: true, new byte[LongestValue])),
+        CommandKind.Expected => new(RehearsalTests.Expect(Push(Most), new(Time: 1))),
+        CommandKind.Rehearsal => new(RehearsalTests.Rehearse(Push(Most))),
         CommandKind.Preview => new(PreviewCommandTests.Preview("k", Push(Most))),
         CommandKind.SetPop => On(Set((Most / 2) + 1), SetDriver.Pop("k", Most / 2)),
         CommandKind.SetCombine => On(Set(Most), SetDriver.Combine(SetOperator.Union, "k")),

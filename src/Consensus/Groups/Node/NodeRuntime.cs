@@ -331,6 +331,12 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
             && entry.View.TryRead(route.Partition, key, _clock.Now, value, out found, out header);
     }
 
+    public bool TryGuessLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
+    {
+        (found, header) = (false, default);
+        return _replicas.Directory.TryGet(route.Group, out var entry) && entry.View.TryGuess(route.Partition, key, value, out found, out header);
+    }
+
     public ulong ReadLocalStamp(uint group) => _replicas.Directory.TryGet(group, out var entry) ? entry.View.ReadStamp(_clock.Now) : 0;
 
     public bool TryScanLocal(PartitionRoute route, ReadOnlySpan<byte> command, PooledBuffer result)

@@ -209,7 +209,7 @@ public sealed class GroupView(uint group, StateMachine? machine)
             if (!Machine.Reader.TryRead(partition, key, value, out found, out header, canWait: false))
                 return false;
         }
-        catch (Exception e) when (e is ObjectDisposedException or StoreFailedException or StoreDamagedException or UnreadableRecordException)
+        catch (Exception e) when (IsUnreadable(e))
         {
             // The node was closed meanwhile, or its store has failed or is damaged. The caller submits a read, which reports the reason.
             return false;
@@ -222,6 +222,23 @@ public sealed class GroupView(uint group, StateMachine? machine)
         (found, header) = (false, default);
         return false;
     }
+
+    /// <summary>See <see cref="IOperationExecutor.TryGuessLocal"/>.</summary>
+    internal bool TryGuess(uint partition, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
+    {
+        (found, header) = (false, default);
+        try
+        {
+            return HasReplica && !IsNew && Machine.Reader.TryRead(partition, key, value, out found, out header, canWait: false);
+        }
+        catch (Exception e) when (IsUnreadable(e))
+        {
+            return false;
+        }
+    }
+
+    private static bool IsUnreadable(Exception e) =>
+        e is ObjectDisposedException or StoreFailedException or StoreDamagedException or UnreadableRecordException;
 
     /// <summary>Like <see cref="TryRead"/>, for <see cref="IOperationExecutor.TryScanLocal"/>.</summary>
     internal bool TryScan(uint partition, ReadOnlySpan<byte> command, long now, PooledBuffer result)

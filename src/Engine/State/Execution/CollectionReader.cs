@@ -90,6 +90,7 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
     public int WriteResult(long? count = null)
     {
         context.Reply.Write(ResultStatus.Ok, Header.Revision);
+        context.Reply.ShowsExpiry = true;
         var body = context.Reply.Buffer.Length;
         CollectionResult.WriteHead(context.Reply.Buffer, Header.Kind, Head is not null || _view is not null, Header.ExpireAt, count ?? Count, Bytes);
         return body;

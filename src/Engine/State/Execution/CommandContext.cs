@@ -162,6 +162,12 @@ internal sealed class CommandContext : IDisposable
     /// <summary>Log time, in milliseconds since the Unix epoch.</summary>
     public long Time { get; private set; }
 
+    /// <summary>The log time at which a script has rehearsed the command; 0 for other commands.</summary>
+    public long ScriptTime { get; set; }
+
+    /// <summary>The log time from which streams take their ids and idle times.</summary>
+    public long StreamTime => ScriptTime != 0 ? ScriptTime : Time;
+
     /// <summary>False for a query.</summary>
     public bool MayWrite { get; private set; }
 
@@ -181,7 +187,7 @@ internal sealed class CommandContext : IDisposable
     /// </summary>
     public void Begin(ulong index, long time, bool mayWrite, PooledBuffer result)
     {
-        (Index, Time, MayWrite, VoteToResolve) = (index, time, mayWrite, default);
+        (Index, Time, ScriptTime, MayWrite, VoteToResolve) = (index, time, 0, mayWrite, default);
         Reply.Begin(result);
         // A query that ran for a transaction may have thrown and left the tracker active.
         Tracker.End();
@@ -211,6 +217,24 @@ internal sealed class CommandContext : IDisposable
             return false;
         SelectPartition(partition);
         return true;
+    }
+
+    /// <summary>Lets a query write to the staged state, at a log time and without guards and quota.</summary>
+    public void BeginPreview(long time)
+    {
+        Time = time;
+        SelectPartition(Partition with { Quota = default });
+        Guards.IgnoreAll();
+        // With a tracker, the commands may write a key that a prepared transaction has read.
+        Tracker.Begin();
+        Staged.Begin();
+    }
+
+    /// <summary>Forgets the writes. Call it also after an exception: a command can throw at the placeholder of a record on disk.</summary>
+    public void EndPreview()
+    {
+        Staged.End();
+        Tracker.End();
     }
 
     public void RunInBatch(CommandKind kind, ReadOnlySpan<byte> body) => _runPart(this, kind, body);

@@ -16,6 +16,9 @@ internal sealed class CommandReply(CommandContext context)
     /// <summary>True if the command met a value of another kind, a quota or a guard. <see cref="EndCommand"/> then replaces its result.</summary>
     public bool IsRefused => _refusal != ResultStatus.Ok;
 
+    /// <summary>Set by the results of records and collections, which have an expiry time behind the first byte of their body.</summary>
+    public bool ShowsExpiry { get; set; }
+
     /// <summary>Begins the result of an entry or a query.</summary>
     public void Begin(PooledBuffer result) => (Buffer, _refusal) = (result, ResultStatus.Ok);
 
@@ -77,6 +80,7 @@ internal sealed class CommandReply(CommandContext context)
         Write(found ? ResultStatus.Ok : ResultStatus.NotFound, header.Revision);
         if (!found)
             return;
+        ShowsExpiry = true;
         Buffer.WriteByte((byte)header.Kind);
         Buffer.WriteInt64(header.ExpireAt);
         Buffer.Write(value);

@@ -35,6 +35,8 @@ internal sealed class StagedState(SlicedState state) : IGroupState
 
     public bool IsActive { get; private set; }
 
+    public int ChangeCount => _changes.Count;
+
     /// <summary>Records on disk that a query has read before; null if the present entry or query waits for the disk.</summary>
     public FetchedRecords? Fetched { get; set; }
 
@@ -49,7 +51,7 @@ internal sealed class StagedState(SlicedState state) : IGroupState
 
     public long EarliestExpiry => state.EarliestExpiry;
 
-    /// <param name="prepared">Saves the runs beyond <see cref="MaxRunBytes"/>. Null for a preview, which changes only the runs at the ends.</param>
+    /// <param name="prepared">Saves the runs beyond <see cref="MaxRunBytes"/>. Null for a preview, which must not write to the store.</param>
     public void Begin(PreparedTransactions? prepared = null) => (IsActive, _prepared, _runBytes) = (true, prepared, 0);
 
     /// <summary>

@@ -144,6 +144,8 @@ public sealed class CommandScope
 
     private void Add(uint partition, CommandKind kind, ReadOnlySpan<byte> body)
     {
+        if (kind == CommandKind.Expected)
+            RequiredCommand.Unwrap(ref kind, ref body);
         IsReadOnly &= kind.IsReadOnly();
         if (kind.Has(CommandTraits.IgnoresTransactions))
             return;

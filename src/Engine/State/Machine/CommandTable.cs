@@ -120,6 +120,8 @@ public static class CommandTable
         WatchGroupCommand.Definition,
         BatchCommand.Definition,
         RequiredCommand.Definition,
+        ExpectedCommand.Define(Find),
+        RehearsalCommand.Define(Find),
         GroupBatchCommand.Definition,
         PrepareTransactionCommand.Definition,
         ReadTransactionCommand.Definition,

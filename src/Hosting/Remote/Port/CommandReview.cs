@@ -133,6 +133,9 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
                 return;
         }
 
+        // The loop below would see only the inner command.
+        while (BatchCommand.TryReadCommand(ref parts, out var outer, out _))
+            Refusal ??= outer == CommandKind.Expected ? NotForClients : null;
         foreach (var (kind, body) in batch)
         {
             if (Refusal is not null)

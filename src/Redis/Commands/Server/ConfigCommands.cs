@@ -21,7 +21,7 @@ internal static class ConfigCommands
 
     private const string Notifications = "notify-keyspace-events";
 
-    /// <summary>Settings that only tune the memory of Redis. No data depends on them, so SET accepts any number from the minimum on.</summary>
+    /// <summary>Settings that only tune Redis itself. No data depends on them, so SET accepts any number from the minimum on.</summary>
     private static readonly (string Name, int Value, int Minimum)[] Tunings =
     [
         ("hash-max-listpack-entries", 64, 0),
@@ -39,6 +39,7 @@ internal static class ConfigCommands
         ("stream-node-max-bytes", 4096, 0),
         ("stream-node-max-entries", 100, 0),
         ("hll-sparse-max-bytes", 3000, 0),
+        ("lua-time-limit", 5000, 0),
     ];
 
     private static readonly (string Name, Func<RespSession, string> Value)[] Settings =

@@ -66,6 +66,9 @@ internal static class InfoCommand
             Line(text, "used_memory_rss_human", ReadableSize(resident));
             Line(text, "total_system_memory", all);
             Line(text, "total_system_memory_human", ReadableSize(all));
+            var scripts = subject.Session.Server.Scripts!.MeasureCache(subject.Session);
+            Line(text, "used_memory_lua", scripts.Bytes);
+            Line(text, "number_of_cached_scripts", scripts.Count);
             Line(text, "maxmemory", 0);
             Line(text, "maxmemory_human", ReadableSize(0));
             Line(text, "maxmemory_policy", "noeviction");

@@ -192,6 +192,7 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
         {
             MaxClients = DescriptorBudget.OfProcess(nodes.Count).MaxClients,
             RequiresToken = settings.RequireToken,
+            AllowsScripts = !settings.DisableScripts,
             Administrators = administrators,
             InitialEvents = settings.InitialEvents,
         }.Build();

@@ -49,6 +49,9 @@ internal sealed class HostSettings
         HasVariable = false)]
     public bool RequireToken { get; set; }
 
+    [Setting("Refuses the Lua scripts of Redis clients")]
+    public bool DisableScripts { get; set; }
+
     [Setting("Lowest level that is logged", Placeholder = "LEVEL", Allowed = LogLevels.Allowed)]
     public string LogLevel { get; set => field = Allowed.If(LogLevels.TryParse(value) is not null, value, LogLevels.Allowed); } = "info";
 

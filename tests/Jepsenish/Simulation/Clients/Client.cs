@@ -3,6 +3,7 @@ using System.Text;
 using RaftKv.Engine;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Jepsenish.Histories;
+using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using RaftKv.Tests.Jepsenish.Simulation.Network;
 using RaftKv.Tests.Jepsenish.Simulation.Remote;
 using RaftKv.Tests.Jepsenish.Workloads;
@@ -29,6 +30,7 @@ internal sealed class Client
     private RespLink? _link;
     private int _expected;
     private bool _unsubscribes;
+    private Process? _server;
     private List<RespReply> _received = [];
     private TaskCompletionSource<IReadOnlyList<RespReply>?>? _waiting;
 
@@ -121,6 +123,7 @@ internal sealed class Client
         if (!opened.Task.IsCompleted)
             return false;
         _link = await opened.Task;
+        _server = process;
         return true;
     }
 
@@ -132,9 +135,15 @@ internal sealed class Client
     {
         if (_calls is null && _link is not { IsBroken: false })
             return null;
+        // A transaction with a script cannot have LOCK.WITH or LEASE.SET.
+        if (_cluster.Options.Workloads.HasFlag(WorkloadKinds.Scripts) && _server is { IsAlive: true, Executor.FeatureLevel: >= 5 }
+            && !requests.Any(words => words[0].Contains('.', StringComparison.Ordinal)))
+            requests = [.. requests.Select(words => Random.Chance(750) ? ScriptedRequests.Replace(words) : words)];
         _cluster.Story.Tell(this, () => string.Join(" | ", requests.Select(r => string.Join(' ', r))));
         var answer = _calls is null ? await SendAsync(_link!, requests) : await _calls.AskAllAsync(requests);
         _cluster.Story.Tell(this, () => answer is null ? "no answer" : $"-> {string.Join(" | ", answer.Select(Show))}");
+        if (requests.Any(words => words[0] == "EVAL"))
+            _cluster.History.Count("script", Judge(answer?[^1]));
         return answer;
     }
 

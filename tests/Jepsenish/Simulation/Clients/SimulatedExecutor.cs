@@ -20,6 +20,10 @@ internal sealed class SimulatedExecutor(Process process) : IOperationExecutor
 
     public int FeatureLevel => Node.FeatureLevel;
 
+    public bool SupportsChains => ServesRedis && Node.SupportsChains;
+
+    public bool ServesRedis { get; init; }
+
     public TimeProvider CallerClock { get; } = new ProcessTimers(process);
 
     /// <summary>Returns the nanoseconds by which an operation leaves late.</summary>
@@ -52,6 +56,9 @@ internal sealed class SimulatedExecutor(Process process) : IOperationExecutor
 
     public bool TryReadLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header) =>
         Node.TryReadLocal(route, key, value, out found, out header);
+
+    public bool TryGuessLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header) =>
+        Node.TryGuessLocal(route, key, value, out found, out header);
 
     public GroupTime TimeOf(uint group) => Node.TimeOf(group);
 

@@ -60,6 +60,9 @@ internal enum WorkloadKinds
     /// <summary>Transactions that read ranges and then write, while their tenant is split, moved and rolled back.</summary>
     Ranges = 131072,
 
+    /// <summary>The Redis clients of the other workloads send most of their commands as Lua scripts.</summary>
+    Scripts = 262144,
+
     /// <summary>The workloads that share most runs. The others are chosen separately.</summary>
     All = Registers | Bank | Lists | Expiry | Locks,
 }

@@ -331,7 +331,8 @@ internal sealed class Process : IProcess
     {
         if (!_servers.TryGetValue(group, out var server))
         {
-            var context = new ServerContext(Node.Runtime, KeysOf(group), Describe, Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance)
+            var executor = _cluster.Options.Workloads.HasFlag(WorkloadKinds.Scripts) ? new SimulatedExecutor(this) { ServesRedis = true } : Executor;
+            var context = new ServerContext(executor, KeysOf(group), Describe, Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance)
             {
                 Clock = Machine.Clock,
                 NodeName = Machine.Name,

@@ -36,7 +36,7 @@ public sealed class RoleTests
         "function|flush", "function|help", "function|list", "function|stats", "hello", "info", "memory|help", "multi", "object|help", "ping",
         "psubscribe", "pubsub|channels", "pubsub|help", "pubsub|numpat", "pubsub|numsub", "punsubscribe", "quit", "reset", "save", "select",
         "shutdown", "subscribe", "swapdb", "time", "unsubscribe", "unwatch", "wait", "watch",
-        "xgroup|help", "xinfo|help",
+        "xgroup|help", "xinfo|help", "eval", "evalsha", "script|exists", "script|help", "script|load",
     ];
 
     /// <summary>The least rights of each route. A new route needs a decision.</summary>

@@ -33,7 +33,7 @@ internal sealed class RespFixture : IDisposable
         MemoryExecutorMode mode = MemoryExecutorMode.Inline, RespLimits? limits = null, Action<IThreadPoolWorkItem>? schedule = null,
             long? maxMemory = null, TimeProvider? clock = null,
         ILogger? logger = null, IKeyRouter? router = null, bool requiresToken = false, long maxTenantReplies = 128 << 20, ChannelHub? channels = null,
-            AdministrationLog? administration = null)
+            AdministrationLog? administration = null, bool allowsScripts = true)
     {
         Executor = new MemoryExecutor(mode);
         Limiters = new TenantLimiters(QuotaClock);
@@ -48,6 +48,7 @@ internal sealed class RespFixture : IDisposable
             NodeName = "n1",
             Administration = administration ?? new AdministrationLog(NullLogger.Instance, TimeProvider.System),
             RequiresToken = requiresToken,
+            AllowsScripts = allowsScripts,
             // A tenant gets half of a lane.
             Memory = new(new MemoryBudget(static () => long.MaxValue, shards: 1))
             {

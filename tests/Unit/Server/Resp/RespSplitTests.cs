@@ -27,6 +27,7 @@ public sealed class RespSplitTests
     [InlineData("SET @a 1", "MOVE @a 1 / DBSIZE / SELECT 1 / GET @a", ":1 :0 +OK 1")]
     [InlineData("SET @a 1", "WATCH @a @b / MULTI / INCR @b / DEL @a @b / EXEC", "+OK +OK +QUEUED +QUEUED *2 :1 :2")]
     [InlineData("SET @a 1", "WATCH @a @b / SET @a 2 / MULTI / INCR @b / EXEC", "+OK +OK +OK +QUEUED *-1")]
+    [InlineData("SET @a 1", "EVAL \"return redis.call('INCRBY', KEYS[2], redis.call('INCR', KEYS[1]))\" 2 @a @b / MGET @a @b", ":2 *2 2 2")]
     [InlineData("SET @a 1", "BITOP OR @b @a / GET @b", ":1 1")]
     [InlineData("RPUSH @a 2 1", "SORT @a STORE @b / LRANGE @b 0 -1", ":2 *2 1 2")]
     [InlineData("RPUSH @a @b / SET @b x", "SORT @a BY nosort GET *", "*1 x")]

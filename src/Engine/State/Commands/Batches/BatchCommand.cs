@@ -165,7 +165,7 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
             var status = Run(context, kind, body);
             if (!context.Reply.CheckLength())
                 return;
-            if (!(AllOrNothing || kind is CommandKind.Required or CommandKind.Custom) || !IsFailure(kind, status))
+            if (!(AllOrNothing || kind is CommandKind.Required or CommandKind.Expected or CommandKind.Custom) || !IsFailure(kind, status))
                 continue;
             // A query has no undo log, because it changes nothing.
             if (context.Records.HasUndo)

@@ -12,10 +12,12 @@ public static class RequiredCommand
     internal static CommandDefinition Definition { get; } =
         new(CommandKind.Required, CommandTraits.InBatch | CommandTraits.ChangesSeveral, TryApply);
 
-    /// <summary>Replaces a required command by its inner command. Does nothing for other kinds.</summary>
+    /// <summary>Replaces a required or an <see cref="ExpectedCommand"/> by its inner command. Does nothing for other kinds.</summary>
     public static void Unwrap(ref CommandKind kind, ref ReadOnlySpan<byte> body)
     {
-        if (kind != CommandKind.Required || body.IsEmpty)
+        if (kind == CommandKind.Expected && body.Length > Prediction.Size)
+            body = body[Prediction.Size..];
+        else if (kind != CommandKind.Required || body.IsEmpty)
             return;
         kind = (CommandKind)body[0];
         body = body[1..];
@@ -25,7 +27,7 @@ public static class RequiredCommand
     {
         var kind = CommandKind.Required;
         Unwrap(ref kind, ref body);
-        if (kind == CommandKind.Required)
+        if (kind is CommandKind.Required or CommandKind.Expected)
             return false;
         context.RunInBatch(kind, body);
         return true;

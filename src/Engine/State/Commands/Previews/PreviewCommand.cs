@@ -80,20 +80,14 @@ public readonly ref struct PreviewCommand
             return true;
         if (context.Locks.IsLock(command.Key))
             return context.Reply.Write(ResultStatus.WrongKind);
-        context.SelectPartition(context.Partition with { Quota = default });
-        context.Guards.IgnoreAll();
-        // With a tracker, the commands may write a key that a prepared transaction has read.
-        context.Tracker.Begin();
-        context.Staged.Begin();
+        context.BeginPreview(context.Time);
         try
         {
             command.Run(context);
         }
         finally
         {
-            // A command can throw if it meets the placeholder of a record on disk.
-            context.Staged.End();
-            context.Tracker.End();
+            context.EndPreview();
         }
 
         return true;

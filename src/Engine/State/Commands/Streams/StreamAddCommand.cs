@@ -86,7 +86,7 @@ public readonly ref struct StreamAddCommand : IRecordCommand<StreamAddCommand>
     {
         if (context.Reply.RefusesSize(0, Fields.Length) || !OpenStream.TryOpen(context, Key, out var stream))
             return;
-        var (head, date) = (stream.ReadHead(), Source == IdSource.Clock ? (ulong)Clock.DateAt(context.Time) : Id.Time);
+        var (head, date) = (stream.ReadHead(), Source == IdSource.Clock ? (ulong)Clock.DateAt(context.StreamTime) : Id.Time);
         var id = Source switch
         {
             IdSource.Clock or IdSource.GivenDate => date > head.LastId.Time ? new StreamId(date, 0) : head.LastId.Next,

@@ -88,7 +88,7 @@ public readonly ref struct StreamClaimCommand : IRecordCommand<StreamClaimComman
         context.Reply.Buffer.WriteId(stream.FirstIdOf(new(at, pending.End - at)));
 
         if (claimed.Count > 0)
-            changes.PutConsumer(Group, Consumer, Clock.DateAt(context.Time));
+            changes.PutConsumer(Group, Consumer, Clock.DateAt(context.StreamTime));
         if (Claim.LastId > group.LastId)
             changes.PutGroup(Group, group with { LastId = Claim.LastId });
         changes.Save();
@@ -108,7 +108,7 @@ public readonly ref struct StreamClaimCommand : IRecordCommand<StreamClaimComman
         }
 
         var isPending = context.Collection.TryGet(StreamNames.Of(StreamNames.Pending(Group), id), out var value);
-        var now = Clock.DateAt(context.Time);
+        var now = Clock.DateAt(context.StreamTime);
         var old = isPending ? PendingEntry.Read(value) : new() { Deliveries = 1 };
         if (claimed.TryGetValue(id, out var deliveries))
             old = new() { DeliveredAt = Claim.DateOfDelivery(now), Deliveries = deliveries };

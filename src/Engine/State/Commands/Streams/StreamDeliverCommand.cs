@@ -87,7 +87,8 @@ public readonly ref struct StreamDeliverCommand : IRecordCommand<StreamDeliverCo
             return;
         var changes = new StreamChanges(context, stream);
         context.Reply.Write(ResultStatus.Ok);
-        var (start, room, now) = (context.Reply.Buffer.Length, context.Quota.AllowOverdraft(context.Partition), Clock.DateAt(context.Time));
+        var (start, room) = (context.Reply.Buffer.Length, context.Quota.AllowOverdraft(context.Partition));
+        var now = Clock.DateAt(context.StreamTime);
         if (PendingAfter is { } after)
             DeliverAgain(context, stream, changes, after, now);
         else

@@ -116,7 +116,7 @@ public readonly ref struct StreamGroupCommand : IRecordCommand<StreamGroupComman
                 number = 0;
                 break;
             case GroupChange.AddConsumer:
-                changes.PutConsumer(Group, Consumer, Clock.DateAt(context.Time));
+                changes.PutConsumer(Group, Consumer, Clock.DateAt(context.StreamTime));
                 break;
             case GroupChange.RemoveConsumer:
                 number = RemoveConsumer(context, stream, ref changes);

@@ -1,0 +1,38 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
+
+namespace RaftKv.Redis.Scripts;
+
+/// <summary>An encoded command of the state machine that a script has run, and that its commit repeats.</summary>
+internal sealed class ScriptCall(byte[] command, int database, RequestKeys address)
+{
+    public byte[] Command { get; } = command;
+
+    /// <summary>The command with its dates in the log time of its group.</summary>
+    public byte[] Rehearsed { get; set; } = command;
+
+    public int Database => database;
+
+    public RequestKeys Address => address;
+
+    public bool IsWrite { get; } = !CommandEnvelope.Kind(command).IsReadOnly();
+
+    /// <summary>False for a read of all keys, such as SCAN.</summary>
+    public bool HasKeys => !CommandTable.ReadKeys(CommandEnvelope.Kind(Command), Command.AsSpan(CommandEnvelope.Size)).IsEmpty;
+
+    /// <summary>True for a read of all keys behind a write. Its prediction does not show that write.</summary>
+    public bool ListsAfterWrite { get; init; }
+
+    public Prediction Prediction { get; set; }
+
+    /// <summary>True if the script has not seen the result, and only relies on it being no error.</summary>
+    public bool IsAssumed => Prediction.Digest == 0;
+}
+
+/// <summary>The outcome of a commit. The default value is a success.</summary>
+/// <param name="IsRefused">True if the error had no effect, and may concern only one of the jobs.</param>
+/// <param name="Mispredicted">A call that had another result than its script has seen. The commit had no effect.</param>
+internal readonly record struct CommitOutcome(
+    string? Error = null, bool IsRefused = false, ScriptCall? Mispredicted = null, bool HasWatchFailed = false);

@@ -1,0 +1,97 @@
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
+using RaftKv.Hosting.Transactions;
+
+namespace RaftKv.Redis.Scripts;
+
+/// <summary>The keys of an attempt, each with the earlier writes on which a command for it depends.</summary>
+internal sealed class ScriptKeys
+{
+    private readonly Dictionary<byte[], Key>?[] _databases = new Dictionary<byte[], Key>?[TenantDatabase.Count];
+
+    public Key GetOrAdd(int database, ReadOnlySpan<byte> name)
+    {
+        var keys = _databases[database] ??= new(BytesComparer.Instance);
+        if (keys.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(name, out var key))
+            return key;
+        key = new Key(name.ToArray());
+        key.Set.Keys.Add(key);
+        return keys[key.Name] = key;
+    }
+
+    /// <summary>Joins the sets of a call's keys. The caller adds a write to the returned set.</summary>
+    public KeySet Link(ScriptCall call, bool isSeen)
+    {
+        KeySet? set = null;
+        foreach (var name in CommandTable.ReadKeys(CommandEnvelope.Kind(call.Command), call.Command.AsSpan(CommandEnvelope.Size)))
+        {
+            var key = GetOrAdd(call.Database, name);
+            key.IsRead |= isSeen;
+            key.IsWritten |= call.IsWrite;
+            set = set is null || set == key.Set ? key.Set : set.Keys.Count < key.Set.Keys.Count ? key.Set.Absorb(set) : set.Absorb(key.Set);
+        }
+
+        return set ?? new KeySet { NeedsReplica = true };
+    }
+
+    public TransactionFootprint FindFootprint(int database)
+    {
+        var footprint = new TransactionFootprint();
+        foreach (var (name, key) in _databases[database] ?? [])
+        {
+            if (key.IsRead)
+                footprint.Reads.Add(name);
+            if (key.IsWritten)
+                footprint.Writes.Add(name);
+        }
+
+        return footprint;
+    }
+
+    internal sealed class Key(byte[] name)
+    {
+        public byte[] Name => name;
+
+        public KeySet Set { get; set; } = new();
+
+        /// <summary>True if the copies show the key, false if it was too large for them, null before it is loaded.</summary>
+        public bool? IsCopied { get; set; }
+
+        public bool IsRead { get; set; }
+
+        public bool IsWritten { get; set; }
+    }
+
+    /// <summary>Keys that commands have used together, such as the two lists of an LMOVE.</summary>
+    internal sealed class KeySet
+    {
+        public List<Key> Keys { get; } = [];
+
+        public List<ScriptCall> Writes { get; } = [];
+
+        /// <summary>The writes that the copies do not show yet.</summary>
+        public List<ScriptCall> Unapplied { get; } = [];
+
+        /// <summary>True if a key is not copied, so that a replica must rehearse each command behind all <see cref="Writes"/>.</summary>
+        public bool NeedsReplica { get; set; }
+
+        /// <summary>The cost of these rehearsals, as a number of copied records.</summary>
+        public long ReplicaCost { get; set; }
+
+        /// <summary>The cost at which the next attempt to copy the large keys is made.</summary>
+        public long NextCopyCost { get; set; } = 128;
+
+        /// <summary>The writes of two sets have no key in common, so their order does not matter.</summary>
+        public KeySet Absorb(KeySet other)
+        {
+            other.Keys.ForEach(key => key.Set = this);
+            Keys.AddRange(other.Keys);
+            Writes.AddRange(other.Writes);
+            Unapplied.AddRange(other.Unapplied);
+            NeedsReplica |= other.NeedsReplica;
+            return this;
+        }
+    }
+}

@@ -1,0 +1,235 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
+
+namespace RaftKv.Redis.Scripts;
+
+/// <summary>
+/// Runs waiting jobs one after the other on the thread pool, and commits them together. A round repeats that until a commit has ended its
+/// jobs. The lane closes when it has no job.
+/// </summary>
+/// <remarks>Invariant: a job runs again only if its commit is known to have had no effect (ScriptSimulationTests).</remarks>
+/// <param name="route">The partition for which the lane was opened; null for a tenant's lane of long jobs.</param>
+internal sealed class ScriptLane(ScriptService service, string scope, PartitionRoute? route, long number) : IThreadPoolWorkItem
+{
+    private const int MaxSharedJobs = 128;
+
+    /// <summary>After so many conflicts, predictions no longer trust the local replica, and a listing is taken to be unpredictable.</summary>
+    private const int ManyConflicts = 3;
+
+    /// <summary>After a conflict, so many rounds of its clients reserve before their first attempt, which would probably fail otherwise.</summary>
+    private const int BusyRounds = 32;
+
+    // The first jobs of the queue, which the present attempt has run.
+    private readonly List<ScriptJob> _running = [];
+
+    // Cancels the long job that runs, until the lane or SCRIPT KILL takes it away.
+    private Action? _kill;
+
+    public string Scope => scope;
+
+    public PartitionRoute? Route => route;
+
+    public bool IsLong => route is null;
+
+    /// <summary>Older lanes have lower numbers.</summary>
+    public long Number => number;
+
+    /// <summary>The queue. Only <see cref="ScriptLanes"/> uses it.</summary>
+    public List<ScriptJob> Jobs { get; } = [];
+
+    public void Execute() => _ = RunAsync();
+
+    /// <summary>Ends the long job that runs, without any effect. False if none runs.</summary>
+    public bool TryKill()
+    {
+        var kill = Interlocked.Exchange(ref _kill, null);
+        kill?.Invoke();
+        return kill is not null;
+    }
+
+    private async Task RunAsync()
+    {
+        var first = service.Lanes.Peek(this, 0)!;
+        try
+        {
+            if (first.IsLong && !IsLong)
+                service.Lanes.MoveToLongLane(this, first);
+            else if (service.Server.Executor.Now >= first.Deadline)
+                Fail(first, first.SharedRefusal ?? "TRYAGAIN the script has waited too long for earlier scripts; nothing was changed");
+            else
+                await RunRoundAsync(first).ConfigureAwait(false);
+        }
+        catch (ScriptStopException stop)
+        {
+            if (stop.Error is null)
+                _running.Clear();
+            else
+                Fail(first, stop.Error);
+        }
+        catch (Exception e) when (e is TransactionConflictException or UnavailableException or ObjectDisposedException)
+        {
+            Fail(first, e is TransactionConflictException ? "TRYAGAIN other clients changed the keys in each attempt; nothing was changed"
+                : ScriptAttempt.TimedOut);
+        }
+#pragma warning disable CA1031 // a defect ends the connections of its jobs, and the lane continues
+        catch (Exception defect)
+#pragma warning restore CA1031
+        {
+            if (_running.Count == 0)
+                _running.Add(first);
+            foreach (var job in _running)
+            {
+                job.Reset();
+                job.Defect = defect;
+            }
+        }
+
+        service.Lanes.Complete(this, _running);
+        _running.Clear();
+        // The lanes of other tenants go first.
+        if (!service.Lanes.TryClose(this))
+            service.Requests.Clock.Continue(this);
+    }
+
+    /// <summary>Leaves the jobs that have ended in <see cref="_running"/>. Any other job stays in the queue.</summary>
+    private async Task RunRoundAsync(ScriptJob first)
+    {
+        var server = service.Server;
+        var client = new TenantClient(server.Executor, first.Router, CommandLimits.Default, server.RequestTimeout, context: service.Requests);
+        using var retry = new TransactionRetry(client, server.RequestTimeoutNanoseconds);
+        if (first.Client.BusyRounds > 0 && first is { IsLong: false, DeclaredKeys.Count: > 0 })
+        {
+            var keys = ListWaitingKeys().Take(MaxSharedJobs).Distinct<byte[]>(BytesComparer.Instance)
+                .Select(static key => (ReadOnlyMemory<byte>)key).ToList();
+            await retry.WaitAsync(default, new TransactionFootprint { Reads = keys, Writes = keys }, CancellationToken.None).ConfigureAwait(false);
+        }
+
+        for (var (conflicts, assumes) = (0, true); ; conflicts++)
+        {
+            TransactionFootprint? footprint;
+            using (var attempt = new ScriptAttempt(server, first, retry, trustsReplica: conflicts < ManyConflicts))
+            {
+                if (!await TryRunJobsAsync(attempt, assumes).ConfigureAwait(false))
+                    return;
+                var outcome = await attempt.CommitAsync(first.Watched).ConfigureAwait(false);
+                if (outcome.Mispredicted is not { } call)
+                {
+                    End(first, outcome);
+                    return;
+                }
+
+                if (call.ListsAfterWrite && conflicts >= ManyConflicts)
+                    throw new ScriptStopException("ERR a script cannot list or count keys that it has added or removed itself; nothing was changed");
+                assumes &= !call.IsAssumed;
+                if (!call.IsAssumed)
+                    _running.ForEach(static job => job.Client.BusyRounds = job.HasWritten ? BusyRounds : 0);
+                // A client that may only read must not hold up the writers for seconds.
+                footprint = first is { IsLong: true, Session.Grant.Role: TokenRole.ReadOnly } ? null : attempt.Keys.FindFootprint(first.Database);
+            }
+
+            await retry.WaitAsync(default, footprint, CancellationToken.None).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Runs the first jobs of the queue. Returns false if the first one is deferred.</summary>
+    private async ValueTask<bool> TryRunJobsAsync(ScriptAttempt attempt, bool assumes)
+    {
+        _running.Clear();
+        using var host = new ScriptHost(service, attempt, assumes);
+        attempt.Predictor.LikelyKeys = ListWaitingKeys();
+        while (service.Lanes.Peek(this, _running.Count) is { } job)
+        {
+            var (isFirst, calls) = (_running.Count == 0, attempt.CallCount);
+            if (!isFirst && (job.RunsAlone || _running[0].RunsAlone || _running.Count == MaxSharedJobs || attempt.IsFull))
+                break;
+            var hasRun = false;
+            try
+            {
+                job.Reset();
+                if (job.TryReserveReply())
+                {
+                    await (job.IsLong ? RunLongAsync(host, job) : host.RunAsync(job, CancellationToken.None)).ConfigureAwait(false);
+                    hasRun = job.TryReserveReply();
+                }
+            }
+            catch (Exception) when (!isFirst)
+            {
+                // The job begins the next round, where its failure concerns no other job.
+            }
+
+            if (!hasRun && !isFirst)
+            {
+                job.Reset();
+                attempt.KeepCalls(calls);
+                break;
+            }
+
+            _running.Add(job);
+            if (!hasRun)
+            {
+                job.Defer();
+                return false;
+            }
+        }
+
+        return true;
+    }
+
+    /// <summary>Lists the declared keys of the job that runs, and of the jobs behind it.</summary>
+    private IEnumerable<byte[]> ListWaitingKeys()
+    {
+        for (var i = _running.Count; i < MaxSharedJobs && service.Lanes.Peek(this, i) is { } job; i++)
+        {
+            foreach (var key in job.DeclaredKeys)
+                yield return key;
+        }
+    }
+
+    private async ValueTask RunLongAsync(ScriptHost host, ScriptJob job)
+    {
+        // It has no timer and no handle to dispose, and SCRIPT KILL may use it after the run.
+        var killed = new CancellationTokenSource();
+        Volatile.Write(ref _kill, killed.Cancel);
+        var run = host.RunAsync(job, killed.Token).AsTask();
+        await run.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (Interlocked.Exchange(ref _kill, null) is null)
+            throw new ScriptStopException("ERR Script killed by user with SCRIPT KILL; nothing was changed");
+        await run.ConfigureAwait(false);
+    }
+
+    private void End(ScriptJob first, CommitOutcome outcome)
+    {
+        if (outcome.HasWatchFailed)
+        {
+            first.ReplaceReply().NullArray();
+        }
+        else if (outcome.Error is null)
+        {
+            var deadline = service.Server.Executor.Now + service.Server.RequestTimeoutNanoseconds;
+            var busyRounds = Math.Max(0, first.Client.BusyRounds - 1);
+            foreach (var job in _running)
+                (job.Client.Deadline, job.Client.BusyRounds) = (deadline, Math.Min(job.Client.BusyRounds, busyRounds));
+        }
+        else if (outcome.IsRefused && _running.Count > 1)
+        {
+            _running.ForEach(job => job.SharedRefusal = outcome.Error);
+            _running.Clear();
+        }
+        else
+        {
+            Fail(first, outcome.Error);
+        }
+    }
+
+    private void Fail(ScriptJob first, string error)
+    {
+        if (_running.Count == 0)
+            _running.Add(first);
+        _running.ForEach(job => job.ReplaceReply().Error(error));
+    }
+}

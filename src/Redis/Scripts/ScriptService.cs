@@ -1,0 +1,152 @@
+using System.Text;
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting.Requests;
+using RaftKv.Redis.Channels;
+using RaftKv.Redis.Execution;
+using RaftKv.Redis.Protocol;
+using RaftKv.Redis.Scripts.Interpreter;
+
+namespace RaftKv.Redis.Scripts;
+
+/// <summary>Turns the commands of clients into <see cref="ScriptJob"/>s, and keeps the scripts. See docs/inside/scripts.md. Thread-safe.</summary>
+internal sealed class ScriptService(ServerContext server, CommandIndex commands) : IScripts
+{
+    private const int ShaLength = 40;
+
+    /// <summary>A thread that serves sockets hashes no longer source.</summary>
+    private const int ShortSourceBytes = 16 << 10;
+
+    /// <summary>Number of SET and GET in a row that run like scripts. Further ones wait for the replies, and take their own, faster way.</summary>
+    private const int MaxFollowers = 64;
+
+    private const byte LoadAction = 1, FlushAction = 2;
+
+    private static readonly int Level = FeatureLevel.Of(CommandKind.Expected);
+
+    private readonly ScriptCache _cache = new(server.Memory);
+
+    public ServerContext Server => server;
+
+    public CommandIndex Commands => commands;
+
+    public ScriptLanes Lanes { get; } = new();
+
+    public ClientContext Requests => field ??= new(ClientClock.Of(server.Executor));
+
+    public static ScriptService Of(RespSession session) => (ScriptService)session.Server.Scripts!;
+
+    /// <summary>See <see cref="RespCommand.TryPrepare"/>: waits for the feature level if it can come by itself.</summary>
+    public static bool TryAwaitLevel(RespSession session, RespArguments _) =>
+        session.Server.Executor.FeatureLevel >= Level || session.Server.Level is not { } gate || gate.IsBlocked(Level) || !TryPause(session, gate);
+
+    /// <summary>Returns why this node runs no scripts, or null.</summary>
+    public string? DescribeRefusal() =>
+        !server.AllowsScripts ? "ERR scripts are turned off on this node"
+        : server.Executor.FeatureLevel >= Level ? null
+        : server.Level is { } gate && !gate.IsBlocked(Level)
+            ? $"CLUSTERDOWN scripts need feature level {Level}, which the cluster does not have yet: {gate.DescribeObstacle(Level)}"
+            : $"ERR scripts need feature level {Level}, and the cluster has level {server.Executor.FeatureLevel}: finish the upgrade of all nodes";
+
+    public bool CanFollow(RespSession session, RespCommand command) => ScriptClient.Of(session) is { ShouldChangeLane: false } client
+        && (command.IsScript || (command.Name is "set" or "get" && client.Followers < MaxFollowers));
+
+    /// <summary>True if EVAL or EVALSHA may have to compile its script.</summary>
+    public bool IsSlow(RespSession session, RespArguments a) => a.Count > 1 && (HasSha(a[0])
+        ? Find(session, a[1]) is { Script: null }
+        : a[1].Length > ShortSourceBytes || _cache.Find(session.ChannelScope, CompiledScript.ShaOf(a[1]))?.Script is null);
+
+    public ReplyPlan Plan(RespSession session, RespCommand command, RespArguments arguments)
+    {
+        var client = ScriptClient.Of(session);
+        client.Followers = command.IsScript ? 0 : client.Followers + 1;
+        var step = ReadStep(session, command, arguments.ToArrays());
+        return step.Error is { } error ? ReplyPlan.Fail(error) : new ScriptJob(session, [step], watched: null).FirstPlan;
+    }
+
+    public ReplyPlan PlanExec(RespSession session, List<(RespCommand Command, byte[][] Arguments)> queued, WatchedRevision[] watched) =>
+        new ScriptJob(session, [.. queued.Select(q => ReadStep(session, q.Command, q.Arguments))], watched).FirstPlan;
+
+    public ScriptCache.Entry? Find(RespSession session, ReadOnlySpan<byte> sha)
+    {
+        Span<char> text = stackalloc char[ShaLength];
+        Ascii.ToLower(sha, text, out var length);
+        return sha.Length == ShaLength && length == ShaLength ? _cache.Find(session.ChannelScope, new string(text)) : null;
+    }
+
+    /// <summary>Returns a script from the cache, or compiles and adds it. Returns null after an error.</summary>
+    public CompiledScript? Load(RespSession session, ReadOnlySpan<byte> source, out string? error)
+    {
+        error = null;
+        if (source.Length <= CompiledScript.MaxSourceBytes && _cache.Find(session.ChannelScope, CompiledScript.ShaOf(source))?.Script is { } known)
+            return known;
+        using var memory = new ScriptMemory(server.Memory, session.Tenant);
+        error = ScriptMemory.Refusal;
+        if (!memory.TryAdd(CompiledScript.CompileBytes(Math.Min(source.Length, CompiledScript.MaxSourceBytes)))
+            || CompiledScript.Compile(source, out error) is not { } script)
+            return null;
+        _cache.Add(session.ChannelScope, new(script.Sha, script));
+        return script;
+    }
+
+    /// <summary>Sends a script to the other nodes, because a client's next connection may reach one of them.</summary>
+    public NodeQuestion? Share(RespSession session, ReadOnlySpan<byte> source) => Ask(session, LoadAction, source);
+
+    /// <summary>Removes a tenant's scripts from all nodes.</summary>
+    public NodeQuestion? Flush(RespSession session)
+    {
+        _cache.Clear(session.ChannelScope);
+        return server.Executor.FeatureLevel >= Level ? Ask(session, FlushAction, []) : null;
+    }
+
+    public (int Count, long Bytes) MeasureCache(RespSession session) => _cache.Measure(session.ChannelScope);
+
+    public byte[] Answer(ReadOnlySpan<byte> question)
+    {
+        var reader = new ByteReader(question[1..]);
+        if (!server.AllowsScripts || !reader.TryReadByte(out var action) || !reader.TryReadBytes(out var scope))
+            return [];
+        if (action == LoadAction)
+            _cache.Add(Encoding.ASCII.GetString(scope), new(CompiledScript.ShaOf(reader.Rest), null, reader.Rest.ToArray()));
+        else if (action == FlushAction)
+            _cache.Clear(Encoding.ASCII.GetString(scope));
+        return [];
+    }
+
+    private static bool TryPause(RespSession session, LevelGate gate) =>
+        session.TryPauseForLevel(gate, () => gate.Current >= Level || gate.IsBlocked(Level));
+
+    private static bool HasSha(ReadOnlySpan<byte> name) => name is [_, _, _, _, (byte)'s' or (byte)'S', ..];
+
+    private NodeQuestion? Ask(RespSession session, byte action, ReadOnlySpan<byte> source)
+    {
+        using var question = new PooledBuffer();
+        question.Write([IScripts.Mark, action]);
+        question.WriteBytes(Encoding.ASCII.GetBytes(session.ChannelScope));
+        question.Write(source);
+        return server.Channels.Nodes.AskAll(question.Span.ToArray(), TimeSpan.Zero);
+    }
+
+    private ScriptStep ReadStep(RespSession session, RespCommand command, byte[][] a)
+    {
+        var step = new ScriptStep(command, a);
+        // In an EXEC it runs after the commit, but a later EVALSHA of the queue needs its script now.
+        if (command.Name == "script|load")
+            Load(session, a[2], out _);
+        if (!command.IsScript)
+            return step;
+        var isNumber = RespNumbers.TryParse(a[2], out var keys);
+        var error = DescribeRefusal() ?? (!isNumber ? Replies.NotAnInteger
+            : keys > a.Length - 3 ? "ERR Number of keys can't be greater than number of args"
+            : keys < 0 ? "ERR Number of keys can't be negative" : null);
+        var script = error is not null ? null
+            : !HasSha(a[0]) ? Load(session, a[1], out error)
+            : Find(session, a[1]) is { } entry ? entry.Script ?? Load(session, entry.Source, out error) : null;
+        if (script is null)
+            return step with { Error = error ?? "NOSCRIPT No matching script. Please use EVAL." };
+        if (command.Flags.HasFlag(CommandFlags.ReadOnly) && (script.Traits & (ScriptTraits.Shebang | ScriptTraits.NoWrites)) == ScriptTraits.Shebang)
+            return step with { Error = "ERR Can not execute a script with write flag using *_ro command." };
+        return step with { Script = script, KeyCount = (int)keys };
+    }
+}

@@ -1,0 +1,8 @@
+namespace RaftKv.Redis.Scripts;
+
+/// <summary>Ends the run of a job without any effect. A script cannot catch it.</summary>
+/// <param name="error">The client's reply; null if the job runs again.</param>
+internal sealed class ScriptStopException(string? error) : Exception(error)
+{
+    public string? Error { get; } = error;
+}

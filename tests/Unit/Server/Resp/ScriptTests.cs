@@ -1,0 +1,251 @@
+using System.Diagnostics;
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.State;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Redis.Scripts;
+using RaftKv.Tests.Harness;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Server.Resp;
+
+/// <summary>Scripts between a connection and a group. The test applies the operations, and the time of requests stands still.</summary>
+public sealed class ScriptTests : IDisposable
+{
+    private const string End = "$3\r\nend\r\n", ReturnOneSha = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db";
+
+    private static readonly string Double = Eval("local v = (redis.call('GET', 'k') or 1) * 2 redis.call('SET', 'k', v) return v", "1 k");
+
+    private readonly RespFixture _fixture = new(MemoryExecutorMode.Manual, maxTenantReplies: 256 << 10);
+    private readonly RespFixture.Client _client;
+
+    public ScriptTests()
+    {
+        (Executor.FeatureLevel, Executor.Time) = (FeatureLevel.Current, 1_700_000_000_000);
+        _client = _fixture.Connect();
+    }
+
+    private MemoryExecutor Executor => _fixture.Executor;
+
+    public void Dispose() => _fixture.Dispose();
+
+    /// <summary>A long element makes a collection large, so that the group predicts the results.</summary>
+    [Theory]
+    [InlineData("SET k @", "APPEND k x / STRLEN k / PEXPIRE k 5000 / PTTL k / GETEX k PERSIST / TTL k / RENAME k j / GETDEL j / EXISTS k j")]
+    [InlineData("SET k @", "SETBIT k 3 1 / BITFIELD k INCRBY u8 0 1 / BITOP NOT j k / BITCOUNT j / MSET a 1 b 2 / MGET a b / INCRBYFLOAT a 0.5")]
+    [InlineData("HSET k a @", "HSET k b 1 / HINCRBY k b 2 / EXPIRE k 9 / HGETALL k / COPY k j / HDEL k a b / TYPE k / HSCAN j 0")]
+    [InlineData("RPUSH k a @ c", "RPOPLPUSH k j / LINSERT k AFTER a b / LSET k 0 z / LREM k 0 b / LPOS k z / SORT k ALPHA / LTRIM k 1 0 / LLEN k")]
+    [InlineData("SADD k a @", "SADD j a b / SINTERSTORE i j k / SMOVE k j a / SPOP k / SUNION i j k / PFADD h a / PFMERGE g h / PFCOUNT g h")]
+    [InlineData("ZADD k 1 a 2 @", "ZINCRBY k 5 a / ZRANK k a / ZUNIONSTORE j 1 k / ZPOPMIN k / ZREMRANGEBYSCORE j 0 3 / ZRANGE j 0 -1 WITHSCORES")]
+    [InlineData("XADD k * f @", "XADD k * f v / XGROUP CREATE k g 0 / XREADGROUP GROUP g c STREAMS k > / XAUTOCLAIM k g d 0 0 / XPENDING k g")]
+    [InlineData("MSET a @ b 2", "KEYS * / SCAN 0 / DBSIZE / RPUSH new @ @ / DEL a / LRANGE new 0 -1 / GEOADD g 1 1 m / GEODIST g m m")]
+    public async Task Commands_in_a_script_have_the_replies_that_they_have_alone(string setup, string commands)
+    {
+        foreach (var (element, hasLease) in new[] { ("e", true), ("e", false), (new string('e', 17_000), true) })
+        {
+            Executor.HasLease = hasLease;
+            var (before, calls) = ("FLUSHDB / " + setup.Replace("@", element), commands.Replace("@", element).Split(" / "));
+            await RunAsync(before);
+            var expected = await RunAsync(string.Join(" / ", calls) + " / KEYS *");
+            await RunAsync(before);
+            var script = string.Join(", ", calls.Select(call => $"redis.call('{call.Replace(" ", "', '")}')"));
+            Assert.Equal($"*{calls.Length} {expected}", await RunAsync(Eval($"return {{{script}}}") + " / KEYS *"));
+        }
+    }
+
+    [Theory]
+    [InlineData("PING", "SET k 5", "return redis.call('SETNX', 'k', 1)", ":0")]
+    [InlineData("SET k 1", "DEL k", "return redis.call('GET', 'k')", "$-1")]
+    [InlineData("SET k 1 EX 9", "EXPIRE k 20", "return redis.call('TTL', 'k')", ":20")]
+    [InlineData("SET k x", "SET k 1", "return redis.call('INCR', 'k')", ":2")]
+    [InlineData("SET k 1", "SET k x", "redis.call('INCR', 'k') return 1", "-ERR value is not an integer")]
+    public async Task A_change_before_the_commit_makes_the_script_run_again(string setup, string change, string script, string expected)
+    {
+        await RunAsync(setup);
+        await BeginAsync(Eval(script));
+        _fixture.Connect().Send(change + "\r\n");
+        Executor.TurnLast();
+        Assert.StartsWith(expected, await RunAsync(""), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_lock_that_expires_before_the_commit_is_not_renewed()
+    {
+        await RunAsync("SET k me PX 100");
+        await BeginAsync(Eval("if redis.call('GET', 'k') == 'me' then redis.call('SET', 'k', 'me') return 1 end return 0"));
+        Executor.Time += 101;
+        Assert.Equal(":0 $-1", await RunAsync("GET k"));
+    }
+
+    [Fact]
+    public async Task A_time_to_live_begins_at_the_commit_and_a_stream_keeps_the_id_that_the_script_has_seen()
+    {
+        await BeginAsync(Eval("redis.call('SET', 'k', 1, 'PX', 100) return {redis.call('PTTL', 'k'), redis.call('XADD', 's', '*', 'f', 'v')}"));
+        Executor.Time += 70;
+        Assert.Equal("*2 :100 1700000000000-0 :100 *1 *2 1700000000000-0 *2 f v", await RunAsync("PTTL k / XRANGE s - +"));
+    }
+
+    [Fact]
+    public async Task Waiting_scripts_of_one_key_share_a_commit_and_keep_their_order()
+    {
+        await RunAsync($"{Double} / DEL k");
+        await BeginAsync(Double);
+        var others = Enumerable.Range(0, 20).Select(_ => _fixture.Connect()).ToList();
+        others.ForEach(client => client.Send(Double + "\r\n"));
+        var (before, replies) = (Executor.Applied, new List<string>());
+        foreach (var client in others)
+            replies.Add(await RunAsync("", client));
+        Assert.Equal(Enumerable.Range(2, 20).Select(i => $":{1 << i}").Order(), replies.Order());
+        // Usually there are two. A run that the machine stalls is repeated alone.
+        Assert.InRange(Executor.Applied - before, 2, 15);
+        var slow = Eval("for i = 1, 1001 do redis.call('INCR', 'k') end");
+        Assert.Equal(":2 +OK :6 $-1 1007 +OK :2 +PONG :3",
+            await RunAsync($"SET k 3 / {Double} / {slow} / GET k / SET k 1 / {Double} / PING / INCR k"));
+    }
+
+    [Theory]
+    [InlineData("error('mine')", "mine", "1")]
+    [InlineData("redis.call('LPUSH', 'k', 1) redis.call('SET', 'k', 2)", "WRONGTYPE", "1")]
+    [InlineData("redis.call('FLUSHALL')", "not allowed from script", "1")]
+    [InlineData("redis.call('DEL', 'lock')", "WRONGTYPE", "1")]
+    [InlineData("redis.pcall('MSET', 'j', 1, 'lock', 1)", "WRONGTYPE", "$-1")]
+    [InlineData("redis.pcall('SET', 'guarded', 1)", "STALETOKEN", "$-1")]
+    [InlineData("return redis.call('DBSIZE')", "cannot list", "$-1")]
+    [InlineData("local s = 'x' while true do s = s .. s end", "-", "$-1")]
+    public async Task An_error_keeps_the_earlier_writes_and_messages_and_a_refusal_keeps_none(string rest, string error, string value)
+    {
+        var listener = _fixture.Connect();
+        listener.Do("SUBSCRIBE", "news");
+        await RunAsync("LOCK.ACQUIRE lock me 60000 / LOCK.GUARD guarded lock");
+        var reply = await RunAsync(Eval($"redis.call('SET', 'k', 1) redis.call('PUBLISH', 'news', 'hi') {rest}"));
+        Assert.Contains(error, reply, StringComparison.Ordinal);
+        Assert.Equal(value, await RunAsync("GET k"));
+        Assert.Equal((value == "1" ? "*3 message news hi " : "") + "*3 unsubscribe news :0", await RunAsync("UNSUBSCRIBE", listener));
+    }
+
+    [Theory]
+    [InlineData("'RPUSH', 'k', i", "redis.call('LPOP', 'k')")]
+    [InlineData("'ZADD', 'k', i, i", "redis.call('ZPOPMIN', 'k')[1]")]
+    public async Task A_loop_over_a_large_collection_needs_few_requests(string add, string take)
+    {
+        await RunAsync(Eval($"for i = 1, 2000 do redis.call({add}) end"));
+        var before = Executor.Applied;
+        Assert.Equal(":2001000 :0", await RunAsync(Eval($"local sum = 0 for i = 1, 2000 do sum = sum + {take} end return sum") + " / EXISTS k"));
+        Assert.InRange(Executor.Applied - before, 1, 200);
+    }
+
+    [Fact]
+    public async Task An_unknown_outcome_is_reported_and_not_repeated()
+    {
+        var commits = 0;
+        Executor.Fault = operation => operation.Kind == OperationKind.Write && ++commits > 0 ? (OperationStatus.OutcomeUnknown, "lost") : null;
+        Assert.StartsWith("-UNKNOWN", await RunAsync(Double), StringComparison.Ordinal);
+        Assert.Equal(1, commits);
+    }
+
+    [Fact]
+    public async Task A_transaction_runs_scripts_between_its_commands_unless_a_watched_key_has_changed()
+    {
+        Assert.EndsWith("*5 +OK :6 +PONG -NOSCRIPT No matching script. Please use EVAL. :7",
+            await RunAsync($"WATCH w / MULTI / SET k 3 / {Double} / PING / EVALSHA {ReturnOneSha} 0 / INCR k / EXEC"), StringComparison.Ordinal);
+        Assert.EndsWith("*-1 7", await RunAsync($"WATCH w / SET w 1 / MULTI / {Double} / EXEC / GET k"), StringComparison.Ordinal);
+        Assert.Matches("-EXECABORT .* 7$", await RunAsync($"MULTI / {Double} / LOCK.WITH lock 1 SET j 1 / EXEC / GET k"));
+    }
+
+    [Fact]
+    public async Task Long_replies_wait_for_memory_and_each_script_takes_effect_once()
+    {
+        var script = Eval("return {redis.call('INCR', 'k'), string.rep('x', 200000)}");
+        var replies = await RunAsync(string.Join(" / ", Enumerable.Repeat(script, 8)) + " / GET k / SCRIPT FLUSH");
+        Assert.Equal(string.Concat(Enumerable.Range(1, 8).Select(i => $"*2 :{i}  ")) + "8 +OK", replies.Replace("x", ""));
+        await TurnUntilAsync(() => _fixture.Server.Context.Memory.Used == 0);
+    }
+
+    [Fact]
+    public async Task Roles_and_quotas_hold_inside_scripts_and_tenants_share_no_scripts()
+    {
+        var token = await TurnAsync(_fixture.CreateTenantAsync("orders", new TenantSettings { MaxKeys = 1, MaxOperationsPerSecond = 5_000 }));
+        var reader = await TurnAsync(_fixture.Tenants.Parts.Tokens.CreateTokenAsync("r", TokenRole.ReadOnly, "orders", null, default));
+        Assert.Equal(":1 +OK *1 :0", await RunAsync($"{Eval("return 1")} / AUTH orders {reader} / SCRIPT EXISTS {ReturnOneSha}"));
+        Assert.StartsWith("-NOPERM", await RunAsync(Double), StringComparison.Ordinal);
+        Assert.StartsWith("+OK -ERR Write commands", await RunAsync($"AUTH orders {token} / EVAL_RO{Double[4..]}"), StringComparison.Ordinal);
+        Assert.Matches("^:2 :4 -QUOTA .* :8$", await RunAsync($"{Double} / {Double} / {Eval("redis.call('SET', 'j', 1)")} / {Double}"));
+        await RunAsync(Eval("for i = 1, 6000 do redis.call('PING') end"));
+        Assert.StartsWith("-QUOTA", await RunAsync(Double), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void The_tenant_with_the_most_scripts_loses_its_oldest_ones()
+    {
+        var (memory, source) = (_fixture.Server.Context.Memory, new byte[100_000]);
+        _fixture.InputLimit = 16 << 20;
+        var cache = new ScriptCache(memory);
+        cache.Add("quiet:1", new("0", null, source));
+        for (var i = 0; i < 100; i++)
+            cache.Add("busy:2", new($"{i}", null, source));
+        Assert.InRange(memory.Used, 3 << 20, 4 << 20);
+        Assert.Null(cache.Find("busy:2", "0"));
+        Assert.NotNull(cache.Find("busy:2", "99"));
+        Assert.NotNull(cache.Find("quiet:1", "0"));
+    }
+
+    [Fact]
+    public void Loads_and_flushes_reach_all_nodes()
+    {
+        using var nodes = new RespNodes();
+        nodes[0].Executor.FeatureLevel = FeatureLevel.Current;
+        var (here, there) = (nodes[0].Connect(), nodes[1].Connect());
+        Assert.Equal($"$40\r\n{ReturnOneSha}\r\n", nodes.Do(here, "SCRIPT LOAD \"return 1\""));
+        Assert.Equal("*1\r\n:1\r\n", there.Do("SCRIPT", "EXISTS", ReturnOneSha.ToUpperInvariant()));
+        nodes.Do(here, "SCRIPT FLUSH");
+        Assert.Equal("*1\r\n:0\r\n", there.Do("SCRIPT", "EXISTS", ReturnOneSha));
+    }
+
+    [Theory]
+    [InlineData(true, 4, "need feature level 5")]
+    [InlineData(false, 5, "turned off")]
+    public void Scripts_need_their_feature_level_and_can_be_turned_off(bool allowsScripts, int level, string error)
+    {
+        using var fixture = new RespFixture(schedule: static item => item.Execute(), allowsScripts: allowsScripts);
+        fixture.Executor.FeatureLevel = level;
+        foreach (var commands in new[] { "EVAL return 0", "SCRIPT LOAD return", "MULTI\r\nEVAL return 0" })
+            Assert.Contains(error, fixture.Connect().Send(commands + "\r\n"), StringComparison.Ordinal);
+    }
+
+    private static string Eval(string script, string keys = "0") => $"EVAL \"{script}\" {keys}";
+
+    private static async Task UntilAsync(Func<bool> isDone)
+    {
+        for (var began = Stopwatch.GetTimestamp(); !isDone(); await Task.Yield())
+            Assert.True(Stopwatch.GetElapsedTime(began) < TimeSpan.FromMinutes(2), "the script makes no progress");
+    }
+
+    /// <summary>Runs a script until its commit waits at the group.</summary>
+    private Task BeginAsync(string command)
+    {
+        _client.Send(command + "\r\n");
+        return UntilAsync(() => Executor.Waiting == 1);
+    }
+
+    private Task TurnUntilAsync(Func<bool> isDone) => UntilAsync(() =>
+    {
+        Executor.Turn();
+        return isDone();
+    });
+
+    private async Task<T> TurnAsync<T>(Task<T> task)
+    {
+        await TurnUntilAsync(() => task.IsCompleted);
+        return await task;
+    }
+
+    /// <summary>Sends a pipeline, and returns all outstanding replies without the lengths of their strings.</summary>
+    private async Task<string> RunAsync(string commands, RespFixture.Client? client = null)
+    {
+        client ??= _client;
+        var replies = client.Send(commands.Replace(" / ", "\r\n") + "\r\nECHO end\r\n");
+        await TurnUntilAsync(() => (replies += client.Received()).EndsWith(End, StringComparison.Ordinal) || client.IsClosed);
+        Assert.False(client.IsClosed);
+        return string.Join(' ', replies[..^End.Length].Split("\r\n").Where(line => line is "$-1" or [not '$', ..]));
+    }
+}
