@@ -1,5 +1,6 @@
 using System.Text;
 using RaftKv.Redis.Scripts.Interpreter;
+using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Interpreter;
 

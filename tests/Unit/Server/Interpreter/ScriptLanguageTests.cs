@@ -1,4 +1,5 @@
 using RaftKv.Redis.Scripts.Interpreter;
+using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Interpreter;
 
