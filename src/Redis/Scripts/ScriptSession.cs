@@ -94,11 +94,14 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
         or CommandKind.ListRemove or CommandKind.SortedSetAdd or CommandKind.SortedSetRemove or CommandKind.SortedSetRemoveRange
         or CommandKind.StreamAdd or CommandKind.StreamTrim;
 
+    /// <summary>True for commands that RaftKv lacks, and with which Redis lets no script manage the server either.</summary>
+    private static bool IsRedisAdministration(RespArguments a) => a.Is(0, "ACL"u8) || a.Is(0, "CLUSTER"u8) || a.Is(0, "DEBUG"u8);
+
     /// <summary>Encodes a command into the operation, or writes its reply if it needs no group. Returns an error, or null.</summary>
     private string? Encode(ScriptStep step, RespArguments a)
     {
         if ((_session.LastCommand = service.Commands.Find(a)) is not { } command)
-            return "ERR Unknown Redis command called from script";
+            return IsRedisAdministration(a) ? NotAllowed : "ERR Unknown Redis command called from script";
         if (step.Script is not null && DescribeRefusal(step, command, a) is { } refusal)
             return refusal;
         if (command.EncodeInMulti is not { } encode)
