@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using RaftKv.Consensus.Placement;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Commands.Transfers;
@@ -15,6 +16,9 @@ namespace RaftKv.Hosting.Export;
 /// <param name="indexes">Takes the keys of indexes.</param>
 internal sealed class PartitionExport(LineWriter lines, int database, byte[] prefix, long lead, IndexLines indexes) : IDisposable
 {
+    // The last byte of a queue's name in the spools. It keeps a renamed queue apart from its imported copy, which has the same name in the lines.
+    private const byte Usual = 0, Renamed = 1;
+
     // Records of the keys of large collections, by id and name of the queue. Elements follow all keys, in the order of the ids.
     private readonly SortedSpool _large = new();
 
@@ -57,7 +61,7 @@ internal sealed class PartitionExport(LineWriter lines, int database, byte[] pre
             var (name, queue, readers) = (records.Current.Name, new BackedUpQueue(spool), new Dictionary<ulong, ElementReader>());
             for (; hasMore && name.AsSpan().SequenceEqual(records.Current.Name); hasMore = records.MoveNext())
                 Load(queue, Decode(records.Current.Value), readers);
-            var key = new ExportedKey(lines, database, name, ValueKind.Queue, null);
+            var key = new ExportedKey(lines, database, name[..^1], ValueKind.Queue, null);
             foreach (var message in queue.ReadMessages(lead))
             {
                 key.WriteMessage(message);
@@ -150,18 +154,30 @@ internal sealed class PartitionExport(LineWriter lines, int database, byte[] pre
         }
 
         var name = BackedUpQueue.FindPrefix(record);
-        if (name is not null)
+        if (name is not null && KeyPartitioner.HasTag(name))
+        {
             _nearQueues.Add(name);
+        }
+        else if (record.Header.Kind == ValueKind.Queue)
+        {
+            // RENAME or COPY has given the queue a key that no name leads to. Its own tag keeps it away from other queues and their workers.
+            if (record.Key.StartsWith(prefix))
+                AddToQueue(record, [.. "{~renamed}"u8, .. record.Key, Renamed]);
+            return true;
+        }
+
         name ??= BackedUpQueue.FindOwner(record);
         if (name is null || !_nearQueues.Contains(name, BytesComparer.Instance))
             return false;
         if (name.AsSpan().StartsWith(prefix) && !record.Key.SequenceEqual(QueueKeys.IdsOf(name)))
-        {
-            _queues.Add(name, record.Encoded.ToArray());
-            TryAddLarge(record, name);
-        }
-
+            AddToQueue(record, [.. name, Usual]);
         return true;
+    }
+
+    private void AddToQueue(in TransferredRecords record, byte[] queue)
+    {
+        _queues.Add(queue, record.Encoded.ToArray());
+        TryAddLarge(record, queue);
     }
 
     private bool TryAddLarge(in TransferredRecords record, byte[] queue)

@@ -1,5 +1,7 @@
 using System.Text;
+using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Encryption;
+using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Export;
@@ -66,6 +68,28 @@ public sealed class ExportTests : IDisposable
             (await node.ExportAsync(tenant, "{q}")).OrderBy(l => Field(l, "key")).Select(l => Field(l, "attempts")));
         Assert.True(await queue.CancelAsync("a"));
         Assert.Equal(1, await queue.RetryDeadLettersAsync());
+    }
+
+    [Theory]
+    [InlineData("old", 1)]
+    [InlineData("old:due", 300)]
+    [InlineData("{q}", 1)]
+    public async Task A_renamed_queue_is_imported_apart_from_other_queues_and_hides_no_key(string key, int count)
+    {
+        await using var cluster = await TestCluster.StartAsync(1, Patient);
+        var node = cluster.Nodes[0].Node;
+        await node.ImportAsync(Enumerable.Repeat("""{"kind":"queue","key":"{q}","value":"parked"}""", count));
+        await node.Tenants.Parts.Requests.SendAsync(
+            node.Executor.DefaultRoute, OperationKind.Write, into => RenameCommand.Encode(into, "{q}:due"u8, Encoding.UTF8.GetBytes(key)), default);
+        await cluster.Tenant.Queue("q").EnqueueAsync("new");
+        await node.ImportAsync(["""{"kind":"hash","key":"old:ids","field":"f","value":"own"}"""]);
+        var lines = await node.ExportAsync();
+        Assert.Equal(
+            ["old:ids own", "{q} new", .. Enumerable.Repeat($"{{~renamed}}{key} parked", count)],
+            lines.Select(line => $"{Field(line, "key")} {Field(line, "value")}"));
+        await node.Tenants.CreateAsync("copy", new() { Partitions = 4 });
+        await node.ImportAsync(lines, "copy");
+        AssertSame(lines, await node.ExportAsync("copy"));
     }
 
     [Theory]

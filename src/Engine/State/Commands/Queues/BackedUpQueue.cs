@@ -44,8 +44,7 @@ public sealed class BackedUpQueue(IElementSpool spool)
             ValueKind.Bytes when QueueParcel.TryRead(record.Value, out _, out _, out _) => UsedQueue.QueueOfParcel(record.Key),
             _ => default,
         };
-        return due.EndsWith(QueueKeys.DueSuffix) ? due[..^QueueKeys.DueSuffix.Length].ToArray()
-            : record.Header.Kind == ValueKind.Queue ? due.ToArray() : null;
+        return due.EndsWith(QueueKeys.DueSuffix) ? due[..^QueueKeys.DueSuffix.Length].ToArray() : null;
     }
 
     /// <summary>Returns the prefix of the queue whose receipt or hash a key can be, or null. Such a key follows the first one.</summary>
