@@ -146,6 +146,9 @@ internal sealed class TenantLane<T>(
 
         try
         {
+            // The wait for slots can take as long as other tenants' handlers.
+            if (!pool.ShouldServe(tenant))
+                return 0;
             var taking = _stored.TakeAsync(slots);
             if (!await pool.AwaitBrieflyAsync(taking).ConfigureAwait(false))
             {

@@ -118,6 +118,30 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
     }
 
     [ApiFact]
+    public async Task A_tenant_that_is_left_out_while_it_waits_for_a_worker_keeps_its_message()
+    {
+        await CreateAsync("a", "hold");
+        await CreateAsync("b", "1");
+        var (allowed, refused) = (0, 0);
+        Start(concurrency: 1, name =>
+        {
+            if (name != "b" || !_begun.Contains("a hold"))
+                return name != "b";
+            var isAllowed = !_released.Task.IsCompleted;
+            Interlocked.Increment(ref isAllowed ? ref allowed : ref refused);
+            return isAllowed;
+        });
+        await UntilAsync(() => _begun.Contains("a hold"));
+        await Queue("b").EnqueueAsync("2");
+        // The first answer allows the read of the queue, and the second the wait for a worker.
+        await UntilAsync(() => Volatile.Read(ref allowed) >= 2);
+        _released.SetResult();
+        await UntilAsync(() => Volatile.Read(ref refused) > 0);
+        await SendAndAwaitAsync("a", "2");
+        Assert.Equal(["a hold", "a 2"], _begun);
+    }
+
+    [ApiFact]
     public async Task The_pool_follows_a_tenant_into_a_new_group_and_through_a_split()
     {
         await CreateAsync("a");
