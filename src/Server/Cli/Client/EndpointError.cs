@@ -35,7 +35,8 @@ internal static class EndpointError
 
     /// <summary>Describes the refusal of a path that only later versions know.</summary>
     public static CommandLineException UnknownPath(string endpoint) =>
-        new(ExitCode.Failed, $"{endpoint} does not know this command; its version is too old, or it is not a node");
+        new(ExitCode.Failed, $"{endpoint} does not know this command; its version is too old, or it is not a node; "
+            + "upgrade the nodes to the version of this program");
 
     /// <summary>Throws if the response is a redirect, which nodes never send, or comes from a proxy or the application around the node.</summary>
     /// <exception cref="CommandLineException">The response is not that of a node.</exception>

@@ -114,7 +114,7 @@ internal static class NodeClient
             EndpointError.RefuseProxyPage(endpoint, answer);
             if (answer.IsSuccessStatusCode || (alsoAccepted.Contains((int)answer.StatusCode) && body is [(byte)'{', ..]))
                 return body;
-            if (text == FirstUnknownPath)
+            if (code == "unknown-path" || text == FirstUnknownPath)
                 throw EndpointError.UnknownPath(endpoint);
             var problem = text.Length > 0 ? text : $"{endpoint} answered with status {(int)answer.StatusCode} ({answer.ReasonPhrase})";
             var status = (int)answer.StatusCode;

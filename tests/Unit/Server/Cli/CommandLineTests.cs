@@ -129,15 +129,17 @@ public sealed class CommandLineTests
 
     /// <summary>During an upgrade, some nodes do not know the newest commands.</summary>
     [Theory]
-    [InlineData("slo")]
-    [InlineData("top --once")]
-    public async Task A_node_that_does_not_know_a_command_is_said_to_be_too_old(string line)
+    [InlineData("slo", "there is nothing at this path")]
+    [InlineData("top --once", "there is nothing at this path")]
+    [InlineData("kv count a", """{"code":"unknown-path","detail":"the path is unknown"}""", "Content-Type: application/problem+json\r\n")]
+    public async Task A_node_that_does_not_know_a_command_is_said_to_be_too_old(string line, string answer, string headers = "")
     {
-        await using var node = new FakeNode(_ => FakeNode.Answer("404 Not Found", "there is nothing at this path\n"));
+        await using var node = new FakeNode(_ => FakeNode.Answer("404 Not Found", $"{answer}\n", headers));
         var error = new StringWriter();
         Assert.Equal(ExitCode.Failed, await CommandLineRoot.RunAsync([.. line.Split(' '), "--endpoint", node.Endpoint], error));
         Assert.Equal(
-            $"raftkv: {node.Endpoint} does not know this command; its version is too old, or it is not a node{Environment.NewLine}",
+            $"raftkv: {node.Endpoint} does not know this command; its version is too old, or it is not a node; "
+            + $"upgrade the nodes to the version of this program{Environment.NewLine}",
             error.ToString());
     }
 
