@@ -71,13 +71,18 @@ internal sealed class ScriptAttempt : IDisposable
     /// <summary>Adds a call to the commit. If it is seen, <see cref="ScriptPredictor.Result"/> then has its result.</summary>
     public async ValueTask AddAsync(ScriptCall call, bool isSeen)
     {
+        var set = Keys.Link(call, isSeen);
+        // The commit need not check a read twice.
+        if (call.IsWrite)
+            set.Reads?.Clear();
+        else if (Predictor.TryRepeat(call, set))
+            return;
         _bytes += call.Command.Length + Prediction.Size;
         if (_bytes > CommandLimits.CommandCeiling - _server.Limits.MaxWatchedBytes - (1 << 20))
             throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Command));
         if (_calls.Count == CommandLimits.AccessCeiling / 2)
             throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Accesses));
         Memory.Add(CallBytes + (2L * call.Command.Length));
-        var set = Keys.Link(call, isSeen);
         if (isSeen)
             await Predictor.PredictAsync(call, set).ConfigureAwait(false);
         else

@@ -28,6 +28,7 @@ internal sealed partial class ScriptHost(ScriptService service, ScriptAttempt at
     {
         (_job, _began, job.Calls, job.CallBytes) = (job, service.Server.Executor.Now, 0, 0);
         _session.Begin(job);
+        attempt.Predictor.BeginJob(job.SubmittedAt);
         var (writer, database) = (new RespWriter(job.Reply), job.Database);
         if (job.IsExec)
             writer.Array(job.Steps.Length);

@@ -40,6 +40,8 @@ internal sealed class ScriptJob(RespSession caller, ScriptStep[] steps, WatchedR
 
     public override long ArgumentBytes { get; } = steps.Sum(static step => step.Bytes);
 
+    public long SubmittedAt => _operation.Deadline - Session.Server.RequestTimeoutNanoseconds;
+
     /// <summary>Time by which the job must have begun.</summary>
     public long Deadline => Math.Max(_operation.Deadline, Client.Deadline);
 

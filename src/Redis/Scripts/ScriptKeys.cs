@@ -71,6 +71,9 @@ internal sealed class ScriptKeys
 
         public List<ScriptCall> Writes { get; } = [];
 
+        /// <summary>A few reads since the last write, with their short results.</summary>
+        public List<(byte[] Command, byte[] Result)>? Reads { get; set; }
+
         /// <summary>The writes that the copies do not show yet.</summary>
         public List<ScriptCall> Unapplied { get; } = [];
 

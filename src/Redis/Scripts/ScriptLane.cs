@@ -142,6 +142,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         _running.Clear();
         using var host = new ScriptHost(service, attempt, assumes);
         attempt.Predictor.LikelyKeys = ListWaitingKeys();
+        attempt.Predictor.ExpectsManyCalls = service.Lanes.Peek(this, 3) is not null;
         while (service.Lanes.Peek(this, _running.Count) is { } job)
         {
             var (isFirst, calls) = (_running.Count == 0, attempt.CallCount);

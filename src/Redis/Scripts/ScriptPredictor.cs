@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
@@ -20,6 +21,8 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
 {
     private const int MaxLoadedKeys = 64;
 
+    private const int MaxKeptReads = 8, MaxKeptResultBytes = 256;
+
     /// <summary>Cost of a rehearsal and of each of its writes, as a number of copied records.</summary>
     private const int RequestCost = 64, WriteCost = 4;
 
@@ -30,6 +33,9 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
     private readonly List<uint> _currentGroups = [];
     private ScratchState? _copies;
 
+    // The time at which the first of the current groups was asked.
+    private long _currentAt;
+
     /// <summary>The highest number of writes that one rehearsal has repeated.</summary>
     public int LongestReplay { get; private set; }
 
@@ -39,7 +45,32 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
     /// <summary>Keys that the next calls will probably use. A request for another key loads them too.</summary>
     public IEnumerable<byte[]> LikelyKeys { get; set; } = [];
 
+    /// <summary>True if several jobs wait, so that copies and results will probably be used again.</summary>
+    public bool ExpectsManyCalls { get; set; }
+
     private ScratchState Copies => _copies ??= new ScratchState();
+
+    /// <summary>A job that came after the latest linearizable read may follow a write of its client that the replica lacks.</summary>
+    public void BeginJob(long submittedAt)
+    {
+        if (submittedAt > _currentAt)
+            _currentGroups.Clear();
+    }
+
+    /// <summary>Sets <see cref="Result"/> if the attempt has made the same read since its last write to these keys.</summary>
+    public bool TryRepeat(ScriptCall call, ScriptKeys.KeySet set)
+    {
+        foreach (var (command, result) in CollectionsMarshal.AsSpan(set.Reads))
+        {
+            if (!command.AsSpan().SequenceEqual(call.Command))
+                continue;
+            _result.Clear();
+            _result.Write(result);
+            return true;
+        }
+
+        return false;
+    }
 
     /// <summary>Sets <see cref="Result"/> and the call's prediction.</summary>
     public async ValueTask PredictAsync(ScriptCall call, ScriptKeys.KeySet set)
@@ -51,6 +82,8 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
         }
 
         // Rehearsals take quadratic time. A copy is worth as much as they have cost so far.
+        if (ExpectsManyCalls && set.ReplicaCost == 0)
+            set.ReplicaCost = set.NextCopyCost;
         if (set.NeedsReplica && set.ReplicaCost >= set.NextCopyCost)
         {
             (set.NeedsReplica, set.NextCopyCost) = (false, 4 * set.ReplicaCost);
@@ -75,6 +108,8 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
         }
 
         call.Prediction = Prediction.Read(_result.Span[^Prediction.Size..]);
+        if (ExpectsManyCalls && !call.IsWrite && _result.Length <= MaxKeptResultBytes && (set.Reads ??= []).Count < MaxKeptReads)
+            set.Reads.Add((call.Command, _result.Span.ToArray()));
     }
 
     public void Dispose()
@@ -142,6 +177,8 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
     {
         var group = call.Address.Route.Group;
         var isStale = trustsReplica && _currentGroups.Contains(group);
+        if (_currentGroups.Count == 0)
+            _currentAt = executor.Now;
         var operation = PendingOperation<bool>.Rent();
         (operation.Kind, operation.Deadline) = (isStale ? OperationKind.StaleRead : OperationKind.Read, deadline);
         // If a split has taken one of the other keys away, its prediction is wrong once.

@@ -10,6 +10,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Resp;
 
 /// <summary>Scripts between a connection and a group. The test applies the operations, and the time of requests stands still.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class ScriptTests : IDisposable
 {
     private const string End = "$3\r\nend\r\n", ReturnOneSha = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db";
@@ -132,6 +133,15 @@ public sealed class ScriptTests : IDisposable
         var before = Executor.Applied;
         Assert.Equal(":2001000 :0", await RunAsync(Eval($"local sum = 0 for i = 1, 2000 do sum = sum + {take} end return sum") + " / EXISTS k"));
         Assert.InRange(Executor.Applied - before, 1, 200);
+    }
+
+    [Fact]
+    public async Task Repeated_reads_of_a_shared_commit_see_the_writes_between_them()
+    {
+        var script = Eval("local n = redis.call('LLEN', 'to') redis.call('RPOPLPUSH', 'k', 'to') return n + redis.call('LLEN', 'to')", "1 k");
+        await RunAsync("RPUSH k " + string.Join(' ', Enumerable.Range(0, 200)));
+        await BeginAsync(Eval("redis.call('SET', 'first', 1)", "1 k"));
+        Assert.Equal("$-1 :1 :3 :5 :7 :9 :11 :13 :15", await RunAsync(string.Join(" / ", Enumerable.Repeat(script, 8))));
     }
 
     [Fact]
