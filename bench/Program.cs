@@ -18,6 +18,7 @@ using RaftKv.Bench.Placement;
 using RaftKv.Bench.Queues;
 using RaftKv.Bench.Restore;
 using RaftKv.Bench.Scale;
+using RaftKv.Bench.Scripts;
 using RaftKv.Bench.Slow;
 using RaftKv.Bench.Start;
 using RaftKv.Bench.Watch;
@@ -31,7 +32,7 @@ var root = new RootCommand("RaftKv's measurements")
         NeighbourCommand.Create(),
         ScaleNode.Create(), SlowCommand.Create(), WatchCommand.Create(), CutsCommand.Create(), BackupCommand.Create(), QueueCommand.Create(),
         RestartCommand.Create(), StartCommand.Create(), PipelineCommand.Create(), CustomersCommand.Create(),
-        BusyKeyCommand.Create(),
+        BusyKeyCommand.Create(), ScriptsCommand.Create(),
         ClientCommand.Create(), ClientFootprint.Create(), DelayCommand.Create(), EnginesCommand.Create(), RecordsCommand.Create(),
 };
 // After Ctrl+C there must be time to stop servers and delete their data.

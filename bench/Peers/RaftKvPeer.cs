@@ -56,6 +56,9 @@ internal sealed class RaftKvPeer(string name, string program, int? shards = null
     /// <summary>Returns the load with the address of a node that does not lead the default tenant's group.</summary>
     public Task<LoadOptions> AtFollowerAsync(LoadOptions load, CancellationToken cancellation) => AtAsync(load, isLeader: false, cancellation);
 
+    /// <summary>Returns the load with the addresses of all nodes.</summary>
+    public LoadOptions AtAllNodes(LoadOptions load) => load with { EndPoints = [.. _nodes.Select(n => new DnsEndPoint("127.0.0.1", n.RespPort))] };
+
     /// <inheritdoc cref="RaftKvServer.CreateTenantAsync"/>
     public Task<string> CreateTenantAsync(string tenant, int partitions, CancellationToken cancellation) =>
         _nodes[0].CreateTenantAsync(tenant, partitions, cancellation);
