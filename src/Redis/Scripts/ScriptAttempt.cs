@@ -25,6 +25,7 @@ internal sealed class ScriptAttempt : IDisposable
     private const int SharedCalls = 1024, SharedBytes = 256 << 10, SharedReplay = 32;
 
     private readonly ServerContext _server;
+    private readonly ScriptJob _first;
     private readonly TransactionRetry _retry;
     private readonly List<ScriptCall> _calls = [];
     private readonly IKeyRouter?[] _routers = new IKeyRouter?[TenantDatabase.Count];
@@ -34,7 +35,7 @@ internal sealed class ScriptAttempt : IDisposable
 
     public ScriptAttempt(ServerContext server, ScriptJob first, TransactionRetry retry, bool trustsReplica)
     {
-        (_server, _retry) = (server, retry);
+        (_server, _first, _retry) = (server, first, retry);
         Deadline = server.Executor.Now + (retry.Left.Ticks * TimeSpan.NanosecondsPerTick);
         Memory = new ScriptMemory(server.Memory, first.Session.Tenant);
         Predictor = new ScriptPredictor(server.Executor, Keys, Memory, Deadline, trustsReplica);
@@ -53,7 +54,7 @@ internal sealed class ScriptAttempt : IDisposable
     public bool IsFull => _calls.Count >= SharedCalls || _bytes >= SharedBytes || Predictor.LongestReplay >= SharedReplay;
 
     /// <summary>Returns the call for a command in a session's database; null if its keys are in several partitions.</summary>
-    public ScriptCall? CreateCall(RespSession session, byte[] command, bool hasDates)
+    public ScriptCall? CreateCall(ScriptJob job, RespSession session, byte[] command, bool hasDates)
     {
         var address = new RequestKeys(_routers[session.Database] ??= session.Keys);
         var isTogether = CommandSink.TryAddKeys(command, ref address);
@@ -61,7 +62,12 @@ internal sealed class ScriptAttempt : IDisposable
         if (!isTogether || (lists && !address.TryAddAll()))
             return null;
         var time = TimeOf(address.Route.Group);
-        var call = new ScriptCall(command, session.Database, address) { Prediction = new(time.Now), ListsAfterWrite = lists && _hasWritten };
+        var call = new ScriptCall(job, command, session.Database, address)
+        {
+            Prediction = new(time.Now),
+            ListsAfterWrite = lists && _hasWritten,
+            ShowsDate = session.LastCommand!.Name is "expiretime" or "pexpiretime",
+        };
         _hasDates |= hasDates;
         if (hasDates && time.FromWall(0) is not 0 and var shift)
             CommandTable.ShiftDates(call.Rehearsed = [.. command], shift);
@@ -75,6 +81,8 @@ internal sealed class ScriptAttempt : IDisposable
         // The commit need not check a read twice.
         if (call.IsWrite)
             set.Reads?.Clear();
+        else if (call.ShowsDate)
+            FixExpiries(call.Job, set);
         else if (Predictor.TryRepeat(call, set))
             return;
         _bytes += call.Command.Length + Prediction.Size;
@@ -87,6 +95,8 @@ internal sealed class ScriptAttempt : IDisposable
             await Predictor.PredictAsync(call, set).ConfigureAwait(false);
         else
             set.Unapplied.Add(call);
+        if (call.ShowsDate)
+            call.Prediction = call.Prediction.WithExactExpiry();
         if (call.IsWrite)
             set.Writes.Add(call);
         _hasWritten |= call.IsWrite;
@@ -147,6 +157,21 @@ internal sealed class ScriptAttempt : IDisposable
     {
         Predictor.Dispose();
         Memory.Dispose();
+    }
+
+    /// <summary>Makes the times to live of earlier writes begin at the attempt's time, so that the commit stores the predicted dates.</summary>
+    private void FixExpiries(ScriptJob job, ScriptKeys.KeySet set)
+    {
+        foreach (var write in set.Writes)
+        {
+            var time = TimeOf(write.Address.Route.Group);
+            if (CommandTable.WithExpiryAsDate(write.Command, time.ToWall(time.Now)) is not { } command)
+                continue;
+            // The attempt's time may lie before the arrival of any job but the first, which would shorten that job's time to live.
+            if (job != _first)
+                throw new ScriptStopException(null);
+            (write.Command, _hasDates) = (command, true);
+        }
     }
 
     /// <summary>As in Redis, time stands still while a script runs.</summary>

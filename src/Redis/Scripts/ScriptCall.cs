@@ -6,9 +6,11 @@ using RaftKv.Engine.State.Machine;
 namespace RaftKv.Redis.Scripts;
 
 /// <summary>An encoded command of the state machine that a script has run, and that its commit repeats.</summary>
-internal sealed class ScriptCall(byte[] command, int database, RequestKeys address)
+internal sealed class ScriptCall(ScriptJob job, byte[] command, int database, RequestKeys address)
 {
-    public byte[] Command { get; } = command;
+    public ScriptJob Job => job;
+
+    public byte[] Command { get; set; } = command;
 
     /// <summary>The command with its dates in the log time of its group.</summary>
     public byte[] Rehearsed { get; set; } = command;
@@ -24,6 +26,9 @@ internal sealed class ScriptCall(byte[] command, int database, RequestKeys addre
 
     /// <summary>True for a read of all keys behind a write. Its prediction does not show that write.</summary>
     public bool ListsAfterWrite { get; init; }
+
+    /// <summary>True if the script sees the key's expiry time as a date, as with PEXPIRETIME.</summary>
+    public bool ShowsDate { get; init; }
 
     public Prediction Prediction { get; set; }
 

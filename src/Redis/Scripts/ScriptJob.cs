@@ -14,6 +14,8 @@ namespace RaftKv.Redis.Scripts;
 /// <param name="watched">The watched keys of an EXEC; null for a single command.</param>
 internal sealed class ScriptJob(RespSession caller, ScriptStep[] steps, WatchedRevision[]? watched) : ScriptedCommand
 {
+    private readonly List<QueuedMessage> _messages = [];
+    private long _messageBytes, _keptBytes;
     private RespOperation _operation = null!;
     private PendingOperations _pending = null!;
 
@@ -59,7 +61,8 @@ internal sealed class ScriptJob(RespSession caller, ScriptStep[] steps, WatchedR
     /// <summary>The commands of an EXEC that the connection runs after the commit, each with its place in <see cref="Reply"/>.</summary>
     public List<(int Offset, ScriptStep Step)> LocalSteps { get; } = [];
 
-    public List<QueuedMessage> Messages { get; } = [];
+    /// <summary>Memory of the messages that wait for the reply of the completed job.</summary>
+    public override long Bytes => _keptBytes;
 
     /// <summary>Number of commands in the latest run.</summary>
     public int Calls { get; set; }
@@ -96,11 +99,19 @@ internal sealed class ScriptJob(RespSession caller, ScriptStep[] steps, WatchedR
     {
         Reply.ClearAndTrim();
         LocalSteps.Clear();
-        Messages.Clear();
+        _messages.Clear();
+        _messageBytes = 0;
     }
 
-    /// <summary>False if the reply has no room, or an earlier job of the client is deferred.</summary>
-    public bool TryReserveReply() => _pending.HasRoom(_operation, Reply.Length);
+    /// <summary>Keeps messages, with their memory in bytes, until the connection writes the reply.</summary>
+    public void AddMessages(IEnumerable<QueuedMessage> messages, long bytes)
+    {
+        _messages.AddRange(messages);
+        _messageBytes += bytes;
+    }
+
+    /// <summary>False if the reply and the messages have no room, or an earlier job of the client is deferred.</summary>
+    public bool TryReserveReply() => _pending.HasRoom(_operation, int.CreateSaturating(Reply.Length + _messageBytes));
 
     /// <summary>Replaces the outcome. The caller writes the reply with the returned writer.</summary>
     public RespWriter ReplaceReply()
@@ -119,7 +130,8 @@ internal sealed class ScriptJob(RespSession caller, ScriptStep[] steps, WatchedR
     /// <summary>Returns the job to its connection.</summary>
     public void Complete()
     {
-        if (IsExec || Messages.Count > 0)
+        _keptBytes = _messageBytes;
+        if (IsExec || _messages.Count > 0)
             _operation.Plan = Plan with { IsSlow = true };
         // The next job of the pipeline may take long.
         _operation.WakesConnection = true;
@@ -130,7 +142,7 @@ internal sealed class ScriptJob(RespSession caller, ScriptStep[] steps, WatchedR
     {
         session.CountOperations(Math.Max(0, Calls - steps.Length) + (int)LuaTime.TotalMilliseconds);
         session.CountBytes(CallBytes);
-        foreach (var message in Messages)
+        foreach (var message in _messages)
             message.PublishOnce(session);
     }
 

@@ -21,6 +21,9 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
     /// <summary>After so many conflicts, predictions no longer trust the local replica, and a listing is taken to be unpredictable.</summary>
     private const int ManyConflicts = 3;
 
+    /// <summary>After so many conflicts, the mispredicted job leaves the lane. It may never succeed, and the other jobs would fail with it.</summary>
+    private const int MaxSharedConflicts = 8;
+
     /// <summary>After a conflict, so many rounds of its clients reserve before their first attempt, which would probably fail otherwise.</summary>
     private const int BusyRounds = 32;
 
@@ -125,6 +128,8 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
 
                 if (call.ListsAfterWrite && conflicts >= ManyConflicts)
                     throw new ScriptStopException("ERR a script cannot list or count keys that it has added or removed itself; nothing was changed");
+                if (conflicts >= MaxSharedConflicts)
+                    call.Job.RequireLongRun();
                 assumes &= !call.IsAssumed;
                 if (!call.IsAssumed)
                     _running.ForEach(static job => job.Client.BusyRounds = job.HasWritten ? BusyRounds : 0);

@@ -82,7 +82,7 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
         }
 
         // Rehearsals take quadratic time. A copy is worth as much as they have cost so far.
-        if (ExpectsManyCalls && set.ReplicaCost == 0)
+        if (ExpectsManyCalls && set is { ReplicaCost: 0, Keys.Count: > 0 })
             set.ReplicaCost = set.NextCopyCost;
         if (set.NeedsReplica && set.ReplicaCost >= set.NextCopyCost)
         {

@@ -21,6 +21,9 @@ internal sealed class ScriptService(ServerContext server, CommandIndex commands)
     /// <summary>Number of SET and GET in a row that run like scripts. Further ones wait for the replies, and take their own, faster way.</summary>
     private const int MaxFollowers = 64;
 
+    /// <summary>Memory of the scripts that one EXEC may compile. A compiled script can be thirty times as large as its source.</summary>
+    private const long MaxExecCompiledBytes = 16 << 20;
+
     private const byte LoadAction = 1, FlushAction = 2;
 
     private static readonly int Level = FeatureLevel.Of(CommandKind.Expected);
@@ -65,8 +68,22 @@ internal sealed class ScriptService(ServerContext server, CommandIndex commands)
         return step.Error is { } error ? ReplyPlan.Fail(error) : new ScriptJob(session, [step], watched: null).FirstPlan;
     }
 
-    public ReplyPlan PlanExec(RespSession session, List<(RespCommand Command, byte[][] Arguments)> queued, WatchedRevision[] watched) =>
-        new ScriptJob(session, [.. queued.Select(q => ReadStep(session, q.Command, q.Arguments))], watched).FirstPlan;
+    public ReplyPlan PlanExec(RespSession session, List<(RespCommand Command, byte[][] Arguments)> queued, WatchedRevision[] watched)
+    {
+        var steps = new ScriptStep[queued.Count];
+        using var memory = new ScriptMemory(server.Memory, session.Tenant);
+        for (var i = 0; i < steps.Length; i++)
+        {
+            var step = steps[i] = ReadStep(session, queued[i].Command, queued[i].Arguments);
+            var refusal = memory.Used + step.CompiledBytes > MaxExecCompiledBytes
+                ? $"EXECABORT the new scripts of the transaction need more than {MaxExecCompiledBytes >> 20} MiB; nothing was changed"
+                : step.Error == ScriptMemory.Refusal || !memory.TryAdd(step.CompiledBytes) ? ScriptMemory.Refusal : null;
+            if (refusal is not null)
+                return new ScriptJob(session, [new(step.Command, step.Arguments) { Error = refusal }], watched: null).FirstPlan;
+        }
+
+        return new ScriptJob(session, steps, watched).FirstPlan;
+    }
 
     public ScriptCache.Entry? Find(RespSession session, ReadOnlySpan<byte> sha)
     {
@@ -76,9 +93,10 @@ internal sealed class ScriptService(ServerContext server, CommandIndex commands)
     }
 
     /// <summary>Returns a script from the cache, or compiles and adds it. Returns null after an error.</summary>
-    public CompiledScript? Load(RespSession session, ReadOnlySpan<byte> source, out string? error)
+    /// <param name="compiledBytes">The memory of the script if it was compiled now; otherwise 0.</param>
+    public CompiledScript? Load(RespSession session, ReadOnlySpan<byte> source, out string? error, out long compiledBytes)
     {
-        error = null;
+        (error, compiledBytes) = (null, 0);
         if (source.Length <= CompiledScript.MaxSourceBytes && _cache.Find(session.ChannelScope, CompiledScript.ShaOf(source))?.Script is { } known)
             return known;
         using var memory = new ScriptMemory(server.Memory, session.Tenant);
@@ -87,6 +105,7 @@ internal sealed class ScriptService(ServerContext server, CommandIndex commands)
             || CompiledScript.Compile(source, out error) is not { } script)
             return null;
         _cache.Add(session.ChannelScope, new(script.Sha, script));
+        compiledBytes = script.Size;
         return script;
     }
 
@@ -130,10 +149,10 @@ internal sealed class ScriptService(ServerContext server, CommandIndex commands)
 
     private ScriptStep ReadStep(RespSession session, RespCommand command, byte[][] a)
     {
-        var step = new ScriptStep(command, a);
+        var (step, compiled) = (new ScriptStep(command, a), 0L);
         // In an EXEC it runs after the commit, but a later EVALSHA of the queue needs its script now.
-        if (command.Name == "script|load")
-            Load(session, a[2], out _);
+        if (command.Name == "script|load" && Load(session, a[2], out _, out compiled) is not null)
+            return step with { CompiledBytes = compiled };
         if (!command.IsScript)
             return step;
         var isNumber = RespNumbers.TryParse(a[2], out var keys);
@@ -141,12 +160,12 @@ internal sealed class ScriptService(ServerContext server, CommandIndex commands)
             : keys > a.Length - 3 ? "ERR Number of keys can't be greater than number of args"
             : keys < 0 ? "ERR Number of keys can't be negative" : null);
         var script = error is not null ? null
-            : !HasSha(a[0]) ? Load(session, a[1], out error)
-            : Find(session, a[1]) is { } entry ? entry.Script ?? Load(session, entry.Source, out error) : null;
+            : !HasSha(a[0]) ? Load(session, a[1], out error, out compiled)
+            : Find(session, a[1]) is { } entry ? entry.Script ?? Load(session, entry.Source, out error, out compiled) : null;
         if (script is null)
             return step with { Error = error ?? "NOSCRIPT No matching script. Please use EVAL." };
         if (command.Flags.HasFlag(CommandFlags.ReadOnly) && (script.Traits & (ScriptTraits.Shebang | ScriptTraits.NoWrites)) == ScriptTraits.Shebang)
             return step with { Error = "ERR Can not execute a script with write flag using *_ro command." };
-        return step with { Script = script, KeyCount = (int)keys };
+        return step with { Script = script, KeyCount = (int)keys, CompiledBytes = compiled };
     }
 }

@@ -116,8 +116,9 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
             return plan.Error ?? NotAllowed;
         if (plan.Messages is { } messages)
         {
-            attempt.Memory.Add(128 + _arguments.Length);
-            _job.Messages.AddRange(messages);
+            var bytes = 128 + _arguments.Length;
+            attempt.Memory.Add(bytes);
+            _job.AddMessages(messages, bytes);
             _session.Writer.Integer(service.Server.Channels.CountSubscribers(_session.ChannelScope, a[1]));
             return null;
         }
@@ -174,7 +175,7 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
         var command = new byte[CommandEnvelope.Size + body.Length];
         CommandEnvelope.SetKind(command, kind);
         body.CopyTo(command.AsSpan(CommandEnvelope.Size));
-        if (attempt.CreateCall(_session, command, _operation.HasDates) is not { } call)
+        if (attempt.CreateCall(_job, _session, command, _operation.HasDates) is not { } call)
             return kind is CommandKind.Scan or CommandKind.Count or CommandKind.KeyAt ? Replies.NotTogetherInExec : Replies.KeysApart;
         // A listing does not show the writes of earlier jobs in the attempt.
         if (!call.Address.HaveSingleHash && !call.HasKeys)

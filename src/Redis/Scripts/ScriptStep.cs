@@ -20,7 +20,10 @@ internal sealed record ScriptStep(RespCommand Command, byte[][] Arguments)
 
     public int KeyCount { get; init; }
 
-    public long Bytes => Arguments.Sum(static argument => ArrayBytes + argument.Length);
+    /// <summary>Memory of the script that was compiled for this step. The job keeps it even if the cache drops it.</summary>
+    public long CompiledBytes { get; init; }
+
+    public long Bytes => CompiledBytes + Arguments.Sum(static argument => ArrayBytes + argument.Length);
 
     /// <summary>KEYS of a script, or the first key of another command.</summary>
     public ArraySegment<byte[]> Keys => Command.IsScript ? new(Arguments, FirstKey, KeyCount) : new(Arguments, 1, Command.Keys.First == 1 ? 1 : 0);

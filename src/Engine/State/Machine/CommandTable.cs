@@ -286,6 +286,21 @@ public static class CommandTable
         }
     }
 
+    /// <summary>Returns a copy of a single encoded command with a date in place of its time to live; null if it sets no time to live.</summary>
+    /// <param name="now">The date at which the time to live begins.</param>
+    public static byte[]? WithExpiryAsDate(ReadOnlySpan<byte> command, long now)
+    {
+        var kind = CommandEnvelope.Kind(command);
+        var body = command[CommandEnvelope.Size..];
+        if (Find(kind)?.FindExpiry is not { } find || body[find(body)..] is not [(byte)ExpiryMode.After, .. var time]
+            || BinaryPrimitives.ReadInt64LittleEndian(time) <= 0)
+            return null;
+        var copy = command.ToArray();
+        copy[CommandEnvelope.Size + find(body)] = (byte)ExpiryMode.At;
+        ShiftDates(copy, now);
+        return copy;
+    }
+
     /// <summary>Returns the check of a client's operands; null if clients cannot send this kind.</summary>
     /// <param name="kind">Any byte.</param>
     /// <param name="limited">The kind of the same command to which quotas apply.</param>

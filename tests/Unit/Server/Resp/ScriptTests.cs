@@ -145,6 +145,72 @@ public sealed class ScriptTests : IDisposable
     }
 
     [Fact]
+    public async Task A_changed_expiry_date_is_a_conflict_even_if_the_remaining_time_is_the_same()
+    {
+        await RunAsync("SET k 1 PX 500");
+        await BeginAsync(Eval("redis.call('PEXPIREAT', 'k', redis.call('PEXPIRETIME', 'k') + 10)"));
+        Executor.Time += 10;
+        _fixture.Connect().Send("PEXPIRE k 500\r\n");
+        Executor.TurnLast();
+        Assert.Equal("$-1 :1700000000520", await RunAsync("PEXPIRETIME k"));
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(5_000)]
+    public async Task A_key_expires_at_the_date_that_its_script_has_seen(long wallLead)
+    {
+        Executor.WallLead = wallLead;
+        var date = Executor.Time + wallLead + 100;
+        await BeginAsync(Eval("redis.call('SET', 'k', 1, 'PX', 100) return redis.call('PEXPIRETIME', 'k')"));
+        Executor.Time += 70;
+        Assert.Equal($":{date} :{date}", await RunAsync("PEXPIRETIME k"));
+    }
+
+    [Fact]
+    public async Task A_script_that_is_always_mispredicted_lets_the_others_of_its_lane_commit()
+    {
+        Executor.Fault = _ =>
+        {
+            Executor.Time += 2;
+            return null;
+        };
+        const string Now = "redis.call('XADD', 's', '*', 'f', 'v'):match('%d+')";
+        await BeginAsync(Eval($"redis.call('SET', 'brief', 1, 'PXAT', {Now} + 1) return redis.call('GET', 'brief')", "1 k"));
+        Assert.Equal(":2", await RunAsync(Double, _fixture.Connect()));
+        Executor.Fault = null;
+        Assert.Equal("1 :1", await RunAsync("XLEN s"));
+    }
+
+    [Fact]
+    public async Task A_script_lists_keys_while_many_scripts_wait()
+    {
+        var list = Eval("return #redis.call('KEYS', '*')");
+        await RunAsync(list);
+        await BeginAsync(Double);
+        Assert.Equal(":2 :1 :1 :1 :1 :1 :1", await RunAsync(string.Join(" / ", Enumerable.Repeat(list, 6))));
+    }
+
+    [Fact]
+    public async Task Messages_have_memory_until_they_are_published()
+    {
+        var script = Eval("redis.call('PUBLISH', 'news', string.rep('x', 100000)) return redis.call('INCR', 'k')");
+        await BeginAsync(script);
+        Assert.InRange(_fixture.Server.Context.Memory.Replies.Used, 100_000, 300_000);
+        Assert.Equal(":1 :2 :3 :4 :5 :6 :7", await RunAsync(string.Join(" / ", Enumerable.Repeat(script, 6))));
+        await TurnUntilAsync(() => _fixture.Server.Context.Memory.Replies.Used == 0);
+    }
+
+    [Fact]
+    public async Task A_transaction_with_too_many_new_scripts_has_no_effect()
+    {
+        var functions = string.Concat(Enumerable.Repeat("a = function() end ", 200));
+        await RunAsync("SET k 1");
+        var scripts = string.Join(" / ", Enumerable.Range(0, 250).Select(i => Eval($"local a = {i} {functions}")));
+        Assert.Matches("-EXECABORT the new scripts .* 1$", await RunAsync($"MULTI / INCR k / {scripts} / EXEC / GET k"));
+    }
+
+    [Fact]
     public async Task An_unknown_outcome_is_reported_and_not_repeated()
     {
         var commits = 0;

@@ -29,6 +29,9 @@ public readonly record struct Prediction(long Time, long ExpireAt = 0, UInt128 D
         into.Advance(16);
     }
 
+    /// <summary>Returns a prediction that only the same expiry time meets. No key has its remaining time, which is not positive.</summary>
+    public Prediction WithExactExpiry() => this with { Time = long.MaxValue };
+
     /// <summary>Describes the result of the command that has just run. It begins at <paramref name="start"/> of the reply.</summary>
     internal static Prediction Of(CommandContext context, int start)
     {
