@@ -58,7 +58,7 @@ internal sealed class PartitionExport(LineWriter lines, int database, byte[] pre
         for (var hasMore = records.MoveNext(); hasMore;)
         {
             using var spool = new ElementSpool();
-            var (name, queue, readers) = (records.Current.Name, new BackedUpQueue(spool), new Dictionary<ulong, ElementReader>());
+            var (name, queue, readers) = (records.Current.Name, new QueueInBackup(spool), new Dictionary<ulong, ElementReader>());
             for (; hasMore && name.AsSpan().SequenceEqual(records.Current.Name); hasMore = records.MoveNext())
                 Load(queue, Decode(records.Current.Value), readers);
             var key = new ExportedKey(lines, database, name[..^1], ValueKind.Queue, null);
@@ -104,7 +104,7 @@ internal sealed class PartitionExport(LineWriter lines, int database, byte[] pre
         }
     }
 
-    private static void Load(BackedUpQueue queue, in TransferredRecords record, Dictionary<ulong, ElementReader> readers)
+    private static void Load(QueueInBackup queue, in TransferredRecords record, Dictionary<ulong, ElementReader> readers)
     {
         if (record.IsElement)
         {
@@ -153,7 +153,7 @@ internal sealed class PartitionExport(LineWriter lines, int database, byte[] pre
                 _nearQueues.RemoveAt(i);
         }
 
-        var name = BackedUpQueue.FindPrefix(record);
+        var name = QueueInBackup.FindPrefix(record);
         if (name is not null && KeyPartitioner.HasTag(name))
         {
             _nearQueues.Add(name);
@@ -166,7 +166,7 @@ internal sealed class PartitionExport(LineWriter lines, int database, byte[] pre
             return true;
         }
 
-        name ??= BackedUpQueue.FindOwner(record);
+        name ??= QueueInBackup.FindOwner(record);
         if (name is null || !_nearQueues.Contains(name, BytesComparer.Instance))
             return false;
         if (name.AsSpan().StartsWith(prefix) && !record.Key.SequenceEqual(QueueKeys.IdsOf(name)))

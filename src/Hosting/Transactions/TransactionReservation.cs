@@ -7,7 +7,7 @@ using RaftKv.Hosting.Requests;
 namespace RaftKv.Hosting.Transactions;
 
 /// <summary>Reserves keys at their leaders for one attempt of a transaction. The attempt is correct without it, so no refusal is an error.</summary>
-/// <param name="lastRun">Time of the previous run, which the next one will probably take too.</param>
+/// <remarks>The next run will probably take as long as <paramref name="lastRun"/>.</remarks>
 internal sealed class TransactionReservation(TenantClient client, TransactionRetry retry, TimeSpan lastRun)
 {
     private readonly List<int> _partitions = [];

@@ -159,7 +159,10 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
                 job.Reset();
                 if (job.TryReserveReply())
                 {
-                    await (job.IsLong ? RunLongAsync(host, job) : host.RunAsync(job, CancellationToken.None)).ConfigureAwait(false);
+                    if (job.IsLong)
+                        await RunLongAsync(host, job).ConfigureAwait(false);
+                    else
+                        await host.RunAsync(job, CancellationToken.None).ConfigureAwait(false);
                     hasRun = job.TryReserveReply();
                 }
             }

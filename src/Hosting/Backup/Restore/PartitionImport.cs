@@ -80,7 +80,7 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
     /// <summary>Adds a record, with the log time and the wall lead of its partition in the backup.</summary>
     public void Add(in TransferredRecords record, long logTime, long wallLead)
     {
-        HasQueues = HasQueues || (!record.IsElement && BackedUpQueue.FindPrefix(record) is not null);
+        HasQueues = HasQueues || (!record.IsElement && QueueInBackup.FindPrefix(record) is not null);
         if (RestoreDatesCommand.MayHaveDates(record))
             _queues.Add((record.Key.ToArray(), logTime + wallLead));
         var header = record.Header with { Revision = Revision ?? record.Header.Revision };

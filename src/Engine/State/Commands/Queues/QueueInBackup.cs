@@ -21,7 +21,7 @@ public interface IElementSpool
 /// Reads the messages of a queue from the records of a backup. States, values and the log arrive one after the other, each in the order of the
 /// numbers. So they are spooled, and then joined in constant memory. A delivery ends and returns its attempt, as in a restore.
 /// </summary>
-public sealed class BackedUpQueue(IElementSpool spool)
+public sealed class QueueInBackup(IElementSpool spool)
 {
     // The sections for the hash of level 3. The other sections have the numbers of QueueNames.
     private const int OldState = 256, OldValue = 257;
