@@ -82,6 +82,17 @@ internal sealed class BytecodeRewriter
                 Call(LuaOperators.Length, Spare, 1, 1);
                 Emit(OpCode.Move, a, Spare);
                 break;
+            case OpCode.Mod:
+                CopyOperand(Spare + 1, b);
+                CopyOperand(Spare + 2, c);
+                Call(LuaOperators.Modulo, Spare, 2, 1);
+                Emit(OpCode.Move, a, Spare);
+                break;
+            case OpCode.SetList when b == 0 && c != 0:
+                _code.Add(instruction);
+                Emit(OpCode.Move, Spare + 1, a);
+                Call(LuaOperators.FitList, Spare, 1, 0);
+                break;
             case OpCode.SetTable or OpCode.SetTabUp when !IsStringConstant(b):
                 Emit(instruction.OpCode == OpCode.SetTable ? OpCode.Move : OpCode.GetUpVal, Spare + 1, a);
                 CopyOperand(Spare + 2, b);

@@ -34,6 +34,9 @@ internal static class LuaInternals
     [UnsafeAccessor(UnsafeAccessorKind.Method)]
     public static extern void CloseUpValues(LuaState state, int frameBase);
 
+    [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "array")]
+    public static extern ref LuaValue[] ArrayOf(LuaTable table);
+
     /// <summary>Returns the occupied entries of a table's hash part. A key whose value is nil keeps its entry.</summary>
     public static int UsedFields(LuaTable table) => CountOf(DictionaryOf(table));
 

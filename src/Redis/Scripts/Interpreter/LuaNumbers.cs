@@ -38,31 +38,41 @@ internal static class LuaNumbers
         text = text.Trim(Spaces);
         var unsigned = WithoutSign(text, out var sign);
         if (unsigned is ['0', 'x' or 'X', ..])
-            return Parse(text, 16);
+            return sign * ParseDigits(unsigned[2..], 16, out _);
         if (unsigned.Equals("inf", StringComparison.OrdinalIgnoreCase))
             return sign * double.PositiveInfinity;
         return double.TryParse(text, NumberStyles.Float, Invariant, out var value) ? double.CopySign(value, sign) : null;
     }
 
-    /// <summary>Reads an integer in a base from 2 to 36. Returns null for other text.</summary>
+    /// <summary>Reads an integer in a base from 2 to 36, as an unsigned number of 64 bits. Returns null for other text.</summary>
     public static double? Parse(ReadOnlySpan<char> text, int radix)
     {
         text = WithoutSign(text.Trim(Spaces), out var sign);
         if (radix == 16 && text is ['0', 'x' or 'X', ..])
             text = text[2..];
+        if (ParseDigits(text, radix, out var exact) is null)
+            return null;
+        return exact is not { } value ? ulong.MaxValue : sign < 0 ? unchecked(0 - value) : value;
+    }
+
+    /// <summary>Drops the fraction. A number outside the range becomes the lowest integer, as in Redis on x64.</summary>
+    public static long Truncate(double value) => Math.Abs(value) < -(double)long.MinValue ? (long)value : long.MinValue;
+
+    // The exact value is null above 64 bits. Rounding after each digit would change the low bits of a hash.
+    private static double? ParseDigits(ReadOnlySpan<char> text, int radix, out ulong? exact)
+    {
+        exact = 0;
         var value = 0d;
         foreach (var c in text)
         {
             var digit = char.IsAsciiDigit(c) ? c - '0' : char.IsAsciiLetter(c) ? (c | 0x20) - 'a' + 10 : radix;
             if (digit >= radix)
                 return null;
-            value = value * radix + digit;
+            exact = exact <= (ulong.MaxValue - (ulong)digit) / (ulong)radix ? exact * (ulong)radix + (ulong)digit : null;
+            value = exact is { } whole ? whole : value * radix + digit;
         }
-        return text.IsEmpty ? null : sign * value;
+        return text.IsEmpty ? null : value;
     }
-
-    /// <summary>Drops the fraction. A number outside the range becomes the lowest integer, as in Redis on x64.</summary>
-    public static long Truncate(double value) => Math.Abs(value) < -(double)long.MinValue ? (long)value : long.MinValue;
 
     private static ReadOnlySpan<char> WithoutSign(ReadOnlySpan<char> text, out int sign)
     {

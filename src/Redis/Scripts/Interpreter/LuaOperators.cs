@@ -26,6 +26,25 @@ internal static class LuaOperators
         || (call[0].Metamethod("__eq") is { } method && method == call[1].Metamethod("__eq")
             && (await call.Run.CallAsync(method, call[0], call[1])).ToBoolean())));
 
+    /// <summary>The operator <c>%</c>. That of LuaCSharp gives other results for fractions and for numbers above 2^53, and can give -0.</summary>
+    public static readonly LuaFunction Modulo = NativeFunction.CreateWaiting("%", call =>
+        call[0].AsNumber(call.Run.Budget) is { } a && call[1].AsNumber(call.Run.Budget) is { } b
+            ? new(call.Return(a - (Math.Floor(a / b) * b)))
+            : CallModuloMethodAsync(call));
+
+    /// <summary>Follows <c>{...}</c> and <c>{f()}</c>. With spare slots, <c>#</c> and <c>unpack</c> would miss the values after a nil.</summary>
+    public static readonly LuaFunction FitList = NativeFunction.Create("{}", call =>
+    {
+        var table = call.Table(0);
+        var length = table.GetArraySpan().LastIndexOfAnyExcept(LuaValue.Nil) + 1;
+        if (table.ArrayLength < length)
+        {
+            call.Run.Budget.Reserve((long)length * LuaValues.SlotBytes);
+            Array.Resize(ref LuaInternals.ArrayOf(table), length);
+        }
+        return call.Return();
+    });
+
     /// <summary>Precedes an assignment to a table. Each of <c>t[9]</c>, <c>t[17]</c>, <c>t[33]</c> and so on doubles the table.</summary>
     public static readonly LuaFunction ReserveSlot = NativeFunction.Create("[]", call =>
     {
@@ -47,6 +66,14 @@ internal static class LuaOperators
         call.Run.ReserveResults(count);
         return call.Return(call.Run.State.Stack.AsSpan().Slice(caller.Base - count, count));
     });
+
+    private static async ValueTask<int> CallModuloMethodAsync(NativeCall call)
+    {
+        var culprit = call[call[0].AsNumber(call.Run.Budget) is null ? 0 : 1];
+        if ((call[0].Metamethod("__mod") ?? call[1].Metamethod("__mod")) is not { } method)
+            throw call.Run.Error($"attempt to perform arithmetic on a {culprit.TypeName()} value");
+        return call.Return(await call.Run.CallAsync(method, call[0], call[1]));
+    }
 
     private static string? Join(ScriptRun run, Span<LuaValue> operands)
     {

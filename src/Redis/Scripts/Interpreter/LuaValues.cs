@@ -33,8 +33,8 @@ internal static class LuaValues
         return LuaNumbers.Parse(text);
     }
 
-    /// <summary>Returns the value if it is a positive integer, or 0.</summary>
-    public static int AsIndex(this LuaValue value) => value.TryRead(out int index) && index > 0 ? index : 0;
+    /// <summary>Returns the value if it is a positive integer below <see cref="int.MaxValue"/>, or 0.</summary>
+    public static int AsIndex(this LuaValue value) => value.TryRead(out int index) && index is > 0 and < int.MaxValue ? index : 0;
 
     /// <summary>Returns the result of <c>tostring</c> for a value without a metamethod.</summary>
     public static string Describe(this LuaValue value) => value.AsText()

@@ -64,6 +64,13 @@ public sealed class ScriptLanguageTests
         + "{__tostring = function() return 'o' end}))}",
         "*4|:3|$3|nil|$3|nil|$1|o")]
     [InlineData("local t = {1, 2, a = 1, b = 2} for k in pairs(t) do t[k] = nil end return next(t) == nil", ":1")]
+    [InlineData("local x = 12345 for i = 1, 9 do x = (x * 1103515245 + 12345) % 2147483647 end return x", ":193018624")]
+    [InlineData("local a, b = -6, 1 return a % 3 .. ' ' .. b % 0.1 .. ' ' .. a % '4'", "$5|0 0 2")]
+    [InlineData("return {7 % setmetatable({}, {__mod = function(a) return a end}), (pcall(function() return {} % 2 end))}", "*2|:7|$-1")]
+    [InlineData("local function f(...) return #{...} end return {f(1, nil, 3), f(nil, nil, 3), f(), f(1, 2)}", "*4|:3|:3|:0|:2")]
+    [InlineData("local r = {pcall(function() return nil, 'why' end)} r[#r + 1] = 4 return {select(3, unpack(r))}", "*2|$3|why|:4")]
+    [InlineData("local n = 0 for i = 1, 500 do n = n + tonumber(redis.sha1hex(i):sub(1, 16), 16) % 65536 end return n", ":15889928")]
+    [InlineData("return {tonumber(redis.sha1hex('a'), 16) == 2 ^ 64, tonumber('-1', 16) == 2 ^ 64, tonumber('-0x10')}", "*3|:1|:1|:-16")]
     public Task The_language_works_as_in_Redis(string source, string reply) => AssertReplyAsync(source, reply);
 
     [Theory]
@@ -114,6 +121,7 @@ public sealed class ScriptLanguageTests
         + "a\u00c3\u00c0\u0090\u0091\u0001\u0081\u00a1a\u0001")]
     [InlineData("return {cmsgpack.unpack(cmsgpack.pack(-1, 200, -200, 70000, 2 ^ 40, -2 ^ 40, ('x'):rep(32), {1, {2}}))}",
         "*8|:-1|:200|:-200|:70000|:1099511627776|:-1099511627776|$32|xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx|*2|:1|*1|:2")]
+    [InlineData("return cjson.encode({[1700000000000] = 1})", "$19|{\"1700000000000\":1}")]
     public Task JSON_and_MessagePack_work_as_in_Redis(string source, string reply) => AssertReplyAsync(source, reply);
 
     [Theory]
