@@ -412,6 +412,8 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
         return PauseTask.IsCompleted;
     }
 
+    public void PauseUntil(Task task) => PauseTask = task;
+
     public void EndWriteTurn()
     {
         _turn?.End();

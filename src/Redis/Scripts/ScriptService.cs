@@ -34,15 +34,25 @@ internal sealed class ScriptService(ServerContext server, CommandIndex commands)
 
     public CommandIndex Commands => commands;
 
+    public ScriptCompiler Compiler => field ?? Interlocked.CompareExchange(ref field, new(server, _cache), null) ?? field;
+
     public ScriptLanes Lanes { get; } = new();
 
     public ClientContext Requests => field ??= new(ClientClock.Of(server.Executor));
 
     public static ScriptService Of(RespSession session) => (ScriptService)session.Server.Scripts!;
 
-    /// <summary>See <see cref="RespCommand.TryPrepare"/>: waits for the feature level if it can come by itself.</summary>
-    public static bool TryAwaitLevel(RespSession session, RespArguments _) =>
-        session.Server.Executor.FeatureLevel >= Level || session.Server.Level is not { } gate || gate.IsBlocked(Level) || !TryPause(session, gate);
+    /// <summary>See <see cref="RespCommand.TryPrepare"/>: waits for the feature level if it can come by itself, and for the compiler.</summary>
+    public static bool TryPrepare(RespSession session, RespArguments a)
+    {
+        if (session.Server.Executor.FeatureLevel < Level)
+            return session.Server.Level is not { } gate || gate.IsBlocked(Level) || !TryPause(session, gate);
+        if (!session.Server.AllowsScripts || session.MultiExec.IsOpen)
+            return true;
+        var (service, isLoad) = (Of(session), !session.LastCommand!.IsScript);
+        return (isLoad && session.DescribeQuotaRefusal() is not null)
+            || service.Compiler.TryPrepare(session, isLoad ? a[2] : HasSha(a[0]) ? service.Find(session, a[1])?.Source : a[1]);
+    }
 
     /// <summary>Returns why this node runs no scripts, or null.</summary>
     public string? DescribeRefusal() =>
@@ -92,23 +102,6 @@ internal sealed class ScriptService(ServerContext server, CommandIndex commands)
         return sha.Length == ShaLength && length == ShaLength ? _cache.Find(session.ChannelScope, new string(text)) : null;
     }
 
-    /// <summary>Returns a script from the cache, or compiles and adds it. Returns null after an error.</summary>
-    /// <param name="compiledBytes">The memory of the script if it was compiled now; otherwise 0.</param>
-    public CompiledScript? Load(RespSession session, ReadOnlySpan<byte> source, out string? error, out long compiledBytes)
-    {
-        (error, compiledBytes) = (null, 0);
-        if (source.Length <= CompiledScript.MaxSourceBytes && _cache.Find(session.ChannelScope, CompiledScript.ShaOf(source))?.Script is { } known)
-            return known;
-        using var memory = new ScriptMemory(server.Memory, session.Tenant);
-        error = ScriptMemory.Refusal;
-        if (!memory.TryAdd(CompiledScript.CompileBytes(Math.Min(source.Length, CompiledScript.MaxSourceBytes)))
-            || CompiledScript.Compile(source, out error) is not { } script)
-            return null;
-        _cache.Add(session.ChannelScope, new(script.Sha, script));
-        compiledBytes = script.Size;
-        return script;
-    }
-
     /// <summary>Sends a script to the other nodes, because a client's next connection may reach one of them.</summary>
     public NodeQuestion? Share(RespSession session, ReadOnlySpan<byte> source) => Ask(session, LoadAction, source);
 
@@ -151,21 +144,21 @@ internal sealed class ScriptService(ServerContext server, CommandIndex commands)
     {
         var (step, compiled) = (new ScriptStep(command, a), 0L);
         // In an EXEC it runs after the commit, but a later EVALSHA of the queue needs its script now.
-        if (command.Name == "script|load" && Load(session, a[2], out _, out compiled) is not null)
-            return step with { CompiledBytes = compiled };
+        if (command.Name == "script|load")
+            Compiler.Load(session, a[2], out _, out compiled);
         if (!command.IsScript)
-            return step;
+            return step with { CompiledBytes = compiled };
         var isNumber = RespNumbers.TryParse(a[2], out var keys);
         var error = DescribeRefusal() ?? (!isNumber ? Replies.NotAnInteger
             : keys > a.Length - 3 ? "ERR Number of keys can't be greater than number of args"
             : keys < 0 ? "ERR Number of keys can't be negative" : null);
         var script = error is not null ? null
-            : !HasSha(a[0]) ? Load(session, a[1], out error, out compiled)
-            : Find(session, a[1]) is { } entry ? entry.Script ?? Load(session, entry.Source, out error, out compiled) : null;
+            : !HasSha(a[0]) ? Compiler.Load(session, a[1], out error, out compiled)
+            : Find(session, a[1]) is { } entry ? entry.Script ?? Compiler.Load(session, entry.Source, out error, out compiled) : null;
         if (script is null)
-            return step with { Error = error ?? "NOSCRIPT No matching script. Please use EVAL." };
+            return step with { Error = error ?? "NOSCRIPT No matching script. Please use EVAL.", CompiledBytes = compiled };
         if (command.Flags.HasFlag(CommandFlags.ReadOnly) && (script.Traits & (ScriptTraits.Shebang | ScriptTraits.NoWrites)) == ScriptTraits.Shebang)
-            return step with { Error = "ERR Can not execute a script with write flag using *_ro command." };
+            return step with { Error = "ERR Can not execute a script with write flag using *_ro command.", CompiledBytes = compiled };
         return step with { Script = script, KeyCount = (int)keys, CompiledBytes = compiled };
     }
 }

@@ -17,7 +17,7 @@ internal static class ScriptCommands
         var error = scripts.DescribeRefusal() ?? session.DescribeQuotaRefusal();
         if (error is null)
             session.CountOperation(a[2].Length);
-        if (error is not null || scripts.Load(session, a[2], out error, out _)?.Sha is not { } sha)
+        if (error is not null || scripts.Compiler.Load(session, a[2], out error, out _)?.Sha is not { } sha)
             return (writer => writer.Error(error!), null);
         return (writer => writer.Bulk(sha), scripts.Share(session, a[2]));
     }

@@ -29,7 +29,7 @@ internal static class ScriptRows
             },
             OnAllNodes("script|load", 3, Flags, "<script>", "Keeps a script for EVALSHA.", ScriptCommands.Load) with
             {
-                TryPrepare = ScriptService.TryAwaitLevel,
+                TryPrepare = ScriptService.TryPrepare,
                 IsSlow = true,
             },
         ]),
@@ -40,7 +40,7 @@ internal static class ScriptRows
         {
             IsScript = true,
             FindKeys = static a => KeyPositions.Counted(a, 2),
-            TryPrepare = ScriptService.TryAwaitLevel,
+            TryPrepare = ScriptService.TryPrepare,
             IsSlowWhen = static (s, a) => ScriptService.Of(s).IsSlow(s, a),
             RefusalInMulti = static (s, _) => ScriptService.Of(s).DescribeRefusal(),
         };

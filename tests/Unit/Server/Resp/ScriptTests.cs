@@ -211,6 +211,24 @@ public sealed class ScriptTests : IDisposable
     }
 
     [Fact]
+    public async Task A_long_source_is_compiled_while_its_connection_pauses()
+    {
+        var padding = new string(' ', 9000);
+        await RunAsync(Double);
+        var session = _fixture.Server.Clients.Single().Session;
+        var pause = session.PauseTask;
+        Assert.Matches("^:4 -ERR Error compiling .* :8$", await RunAsync($"{Double} / {Eval("(" + padding)} / {Double}"));
+        Assert.NotSame(pause, session.PauseTask);
+    }
+
+    [Fact]
+    public async Task Invalid_scripts_count_towards_the_limit_of_a_transaction()
+    {
+        var scripts = string.Join(" / ", Enumerable.Repeat(Eval(")".PadRight(4000)), 50));
+        Assert.Contains("-EXECABORT the new scripts", await RunAsync($"MULTI / {scripts} / EXEC"), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task An_unknown_outcome_is_reported_and_not_repeated()
     {
         var commits = 0;
