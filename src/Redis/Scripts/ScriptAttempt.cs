@@ -13,7 +13,7 @@ using RaftKv.Redis.Execution;
 namespace RaftKv.Redis.Scripts;
 
 /// <summary>Collects the calls of one or more jobs, and commits them as one batch in which each call must have its predicted result.</summary>
-/// <remarks>Invariant: a client gets no result and no error of a script before all its predictions were confirmed (ScriptTests).</remarks>
+/// <remarks>Invariant: a client gets nothing that a script returns or raises before all its predictions were confirmed (ScriptTests).</remarks>
 internal sealed class ScriptAttempt : IDisposable
 {
     public const string TimedOut = "TRYAGAIN the script has not ended within the request timeout; nothing was changed";
