@@ -195,6 +195,8 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
             EndMeasurement(operation.Name, operation.StartedAt, operation.Span);
             if (operation.LaterReplies is { Length: > 0 } later)
                 session.Channel.WriteWaiting(later.Span);
+            if (_isExclusive && AwaitsExec)
+                session.Prepared = null;
             pending.RemoveFirst(commandBytes);
             session.EndWriteTurn();
         }
@@ -451,7 +453,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         session.Channel.End();
         if (waiting is not null)
             pending.EndLaterReply(waiting.Length - waitingBytes);
-        session.OnCommandExecuted();
+        session.OnCommandExecuted(keepsPrepared: _isExclusive && AwaitsExec);
         // EXEC stands for its queued commands, and ends later.
         if (!isQueued && !AwaitsExec)
             EndMeasurement(command?.Name);

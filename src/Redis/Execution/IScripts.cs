@@ -15,6 +15,9 @@ internal interface IScripts
     /// <summary>Returns the plan of a <see cref="ScriptedCommand"/> for a script or a command that follows one, or an error.</summary>
     ReplyPlan Plan(RespSession session, RespCommand command, RespArguments arguments);
 
+    /// <summary>False while the connection must pause for the compilation of its queued scripts.</summary>
+    bool TryPrepareExec(RespSession session);
+
     /// <summary>Like <see cref="Plan"/>, for the queue of an EXEC.</summary>
     ReplyPlan PlanExec(RespSession session, List<(RespCommand Command, byte[][] Arguments)> queued, WatchedRevision[] watched);
 

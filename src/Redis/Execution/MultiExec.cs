@@ -74,7 +74,7 @@ internal sealed class MultiExec : IDisposable
     public bool IsIndependent => _local + _published + _scans + _scripts == 0;
 
     /// <summary>True if the node's own part of the EXEC may take long.</summary>
-    public bool IsSlow(RespSession session) => _local + _published + _scans > MaxFastLocal || _scripts > 0
+    public bool IsSlow(RespSession session) => _local + _published + _scans > MaxFastLocal || HasSources
         || (_published > 0 && session.Server.Channels.IsSlow(session.ChannelScope, GlobPattern.MaxBytes));
 
     public int Count => _queued.Count;
@@ -84,7 +84,16 @@ internal sealed class MultiExec : IDisposable
     /// <summary>True between MULTI and EXEC.</summary>
     public bool IsOpen { get; private set; }
 
+    /// <summary>True if a queued command may have to compile a script.</summary>
+    public bool HasSources { get; private set; }
+
     public void Open() => IsOpen = true;
+
+    public RespArguments GetQueued(int index, out RespCommand command)
+    {
+        command = _queued[index].Command;
+        return ArgumentsOf(_queued[index]);
+    }
 
     /// <summary>The database that the latest queued SELECT chooses; null without a queued SELECT.</summary>
     public int? QueuedDatabase { get; private set; }
@@ -152,6 +161,7 @@ internal sealed class MultiExec : IDisposable
         _local += command.EncodeInMulti is null ? 1 : 0;
         _scans += command.IsScan ? 1 : 0;
         _scripts += command.IsScript ? 1 : 0;
+        HasSources |= command.HasSource;
         _published += command.HasNoKeys ? 1 : 0;
         _queued.Add(new Queued(command, _ranges.Count, arguments.Count));
         for (var i = 0; i < arguments.Count; i++)
@@ -387,6 +397,7 @@ internal sealed class MultiExec : IDisposable
         IsOpen = false;
         _isInvalid = false;
         QueuedDatabase = null;
+        HasSources = false;
         _queued.Clear();
         _ranges.Clear();
         (_local, _published, _scans, _scripts) = (0, 0, 0, 0);

@@ -91,6 +91,9 @@ internal sealed record RespCommand(string Name, int Arity, CommandFlags Flags, K
     /// </summary>
     public Func<RespSession, RespArguments, bool>? TryPrepare { get; init; }
 
+    /// <summary>True if the command may have to compile a script.</summary>
+    public bool HasSource { get; init; }
+
     /// <summary>
     /// True if <see cref="Handle"/> answers the command inside MULTI, where no group is asked. Quotas do not apply.
     /// </summary>

@@ -87,6 +87,17 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     /// <summary>What <see cref="IScripts"/> keeps for the client; null before its first script.</summary>
     public object? ScriptState { get; set; }
 
+    /// <summary>The result of <see cref="RespCommand.TryPrepare"/> for the current command, or null. It is disposed when it is replaced.</summary>
+    public IDisposable? Prepared
+    {
+        get;
+        set
+        {
+            field?.Dispose();
+            field = value;
+        }
+    }
+
     public ReplyChannel Channel { get; } = new();
 
     public RespWriter Writer => Channel.Writer;
@@ -420,8 +431,11 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
         _turn = null;
     }
 
-    public void OnCommandExecuted()
+    /// <param name="keepsPrepared">True for an EXEC whose local commands run with its reply.</param>
+    public void OnCommandExecuted(bool keepsPrepared = false)
     {
+        if (Prepared is not null && !keepsPrepared)
+            Prepared = null;
         Commands++;
         _hasAskedForCursor = false;
         _routes?.OnCommandExecuted();
@@ -445,6 +459,7 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
         Blocked?.Leave();
         EndWriteTurn();
         ReleaseTenant();
+        Prepared = null;
         MultiExec.Dispose();
     }
 

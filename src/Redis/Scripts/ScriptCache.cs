@@ -13,6 +13,8 @@ internal sealed class ScriptCache(RequestMemory memory)
     private readonly Dictionary<string, TenantScripts> _tenants = [];
     private long _bytes;
 
+    private long Limit => Math.Max(MinBytes, memory.Input.Limit / 4);
+
     public Entry? Find(string scope, string sha)
     {
         lock (_gate)
@@ -24,6 +26,10 @@ internal sealed class ScriptCache(RequestMemory memory)
             return node.Value;
         }
     }
+
+    /// <summary>Adds a script, or only its source if the script would displace most others.</summary>
+    public void Add(string scope, CompiledScript script, ReadOnlySpan<byte> source) =>
+        Add(scope, script.Size <= Math.Min(MaxTenantBytes, Limit) / 2 ? new Entry(script.Sha, script) : new(script.Sha, null, source.ToArray()));
 
     public void Add(string scope, Entry entry)
     {
@@ -40,7 +46,7 @@ internal sealed class ScriptCache(RequestMemory memory)
                 _tenants.Add(scope, tenant = new TenantScripts(scope));
             tenant.BySha.Add(entry.Sha, tenant.ByUse.AddLast(entry));
             Count(tenant, entry.Bytes);
-            while (tenant.Bytes > MaxTenantBytes || _bytes > Math.Max(MinBytes, memory.Input.Limit / 4))
+            while (tenant.Bytes > MaxTenantBytes || _bytes > Limit)
             {
                 var largest = _tenants.Values.MaxBy(static t => t.Bytes)!;
                 Remove(largest, largest.ByUse.First!.Value);

@@ -22,8 +22,5 @@ internal sealed class ScriptClient
     /// <summary>The timeout of a pipeline's jobs begins anew with each of its commits. This is the latest such deadline.</summary>
     public long Deadline { get; set; } = long.MinValue;
 
-    /// <summary>The compilation for which the connection has paused, until its command uses it.</summary>
-    public ScriptCompiler.Outcome? Compilation { get; set; }
-
     public static ScriptClient Of(RespSession session) => (ScriptClient)(session.ScriptState ??= new ScriptClient());
 }

@@ -4,79 +4,145 @@ using RaftKv.Redis.Scripts.Interpreter;
 namespace RaftKv.Redis.Scripts;
 
 /// <summary>
-/// Compiles scripts into the cache. A long source can take a second, and the slow commands of all tenants share one thread. So a long source
-/// gets a thread of its own while its connection pauses, and a tenant has at most one such thread. Thread-safe.
+/// Compiles scripts into the cache. A long source can take a second, and the slow commands of all tenants share one thread. So a command with
+/// long sources gets a thread of its own while its connection pauses, and a tenant has at most one such thread. Thread-safe.
 /// </summary>
 internal sealed class ScriptCompiler(ServerContext server, ScriptCache cache)
 {
+    /// <summary>Memory of the scripts that one EXEC may compile. A compiled script can be thirty times as large as its source.</summary>
+    public const long MaxExecBytes = 16 << 20;
+
     private const int ShortSourceBytes = 8 << 10;
 
     private readonly Lock _gate = new();
     private readonly Dictionary<string, Task> _running = [];
 
     /// <summary>False if the connection must pause before <see cref="Load"/>, and then ask again.</summary>
-    public bool TryPrepare(RespSession session, ReadOnlySpan<byte> source)
+    public bool TryPrepare(RespSession session, ReadOnlySpan<byte> source) =>
+        (session.Prepared is null && (source.Length <= ShortSourceBytes || !IsNew(session, source))) || TryPrepareAll(session, [source.ToArray()]);
+
+    /// <summary>Like <see cref="TryPrepare"/>, for all sources of a command.</summary>
+    public bool TryPrepareAll(RespSession session, List<byte[]> sources)
     {
-        if (source.Length is <= ShortSourceBytes or > CompiledScript.MaxSourceBytes)
+        if (session.Prepared is Compilation begun)
+        {
+            session.PauseUntil(begun.Work);
+            if (!begun.Work.IsCompleted)
+                return false;
+            session.CountOperations((int)begun.UnchargedTime.TotalMilliseconds);
+            begun.UnchargedTime = default;
             return true;
-        var (client, sha) = (ScriptClient.Of(session), CompiledScript.ShaOf(source));
-        if (client.Compilation?.Sha == sha || cache.Find(session.ChannelScope, sha)?.Script is not null)
+        }
+
+        if (sources.Sum(static source => source.Length) <= ShortSourceBytes || !sources.Exists(source => IsNew(session, source)))
             return true;
+        var (tenant, scope) = (session.Tenant, session.ChannelScope);
         lock (_gate)
         {
-            if (!_running.TryGetValue(session.ChannelScope, out var task))
-                _running.Add(session.ChannelScope, task = StartAsync(session.Tenant, session.ChannelScope, client, sha, source.ToArray()));
+            if (!_running.TryGetValue(scope, out var task))
+            {
+                var compilation = new Compilation(server, tenant);
+                session.Prepared = compilation;
+                task = compilation.Work = Task.Factory.StartNew(() => CompileAll(tenant, scope, sources, compilation), CancellationToken.None,
+                    TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously, TaskScheduler.Default);
+                _running.Add(scope, task);
+            }
+
             session.PauseUntil(task);
         }
 
         return false;
     }
 
-    /// <summary>Returns a script from the cache, or compiles and adds it. Returns null after an error.</summary>
+    /// <summary>Returns a prepared or cached script, or compiles and adds it. Returns null after an error.</summary>
     /// <param name="compiledBytes">The memory of the script if it was compiled for this command, or of the compiler if it failed.</param>
     public CompiledScript? Load(RespSession session, ReadOnlySpan<byte> source, out string? error, out long compiledBytes)
     {
-        var (client, sha) = (ScriptClient.Of(session), source.Length <= CompiledScript.MaxSourceBytes ? CompiledScript.ShaOf(source) : "");
-        var prepared = client.Compilation?.Sha == sha ? client.Compilation : null;
-        (client.Compilation, error) = (null, prepared?.Error);
-        if (prepared is not null)
-            session.CountOperations((int)prepared.Time.TotalMilliseconds);
-        var known = error is null ? cache.Find(session.ChannelScope, sha)?.Script : null;
-        var script = known ?? (error is null ? Compile(session.Tenant, session.ChannelScope, source, out error) : null);
-        compiledBytes = known is not null && prepared is null ? 0 : script?.Size ?? CompiledScript.CompileBytes(source.Length);
+        var (sha, prepared) = (ShaOf(source), session.Prepared as Compilation);
+        (var script, error, compiledBytes) = prepared?.Outcomes.GetValueOrDefault(sha, new(null, prepared.Refusal, 0))
+            ?? FindOrCompile(session.Tenant, session.ChannelScope, sha, source);
+        if (prepared is not null && script is not null)
+        {
+            // A repeated script counts once. An EVALSHA may follow, and the cache may have dropped the script.
+            prepared.Outcomes[sha] = new(script, null, 0);
+            cache.Add(session.ChannelScope, script, source);
+        }
+
         return script;
     }
 
-    private Task StartAsync(string tenant, string scope, ScriptClient client, string sha, byte[] source) => Task.Factory.StartNew(() =>
+    private static string ShaOf(ReadOnlySpan<byte> source) => source.Length <= CompiledScript.MaxSourceBytes ? CompiledScript.ShaOf(source) : "";
+
+    private bool IsNew(RespSession session, ReadOnlySpan<byte> source) =>
+        source.Length <= CompiledScript.MaxSourceBytes && cache.Find(session.ChannelScope, ShaOf(source))?.Script is null;
+
+    private void CompileAll(string tenant, string scope, List<byte[]> sources, Compilation compilation)
     {
-        var began = server.Clock.GetTimestamp();
-        string? error = null;
+        var (began, deadline, bytes) = (server.Clock.GetTimestamp(), server.Executor.Now + server.RequestTimeoutNanoseconds, 0L);
         try
         {
-            Compile(tenant, scope, source, out error);
+            foreach (var source in sources.TakeWhile(_ => server.Executor.Now < deadline))
+            {
+                var sha = ShaOf(source);
+                if (compilation.Outcomes.ContainsKey(sha))
+                    continue;
+                var outcome = FindOrCompile(tenant, scope, sha, source);
+                if (bytes > MaxExecBytes || !compilation.Memory.TryAdd(outcome.Script?.Size ?? 2L * outcome.Error!.Length))
+                {
+                    compilation.Refusal = ScriptMemory.Refusal;
+                    return;
+                }
+
+                compilation.Outcomes.Add(sha, outcome);
+                bytes += outcome.Bytes;
+            }
         }
         catch (OutOfMemoryException)
         {
-            error = ScriptMemory.Refusal;
+            compilation.Refusal = ScriptMemory.Refusal;
         }
         finally
         {
             lock (_gate)
                 _running.Remove(scope);
-            client.Compilation = new(sha, error, server.Clock.GetElapsedTime(began));
+            compilation.UnchargedTime = server.Clock.GetElapsedTime(began);
         }
-    }, CancellationToken.None, TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously, TaskScheduler.Default);
-
-    private CompiledScript? Compile(string tenant, string scope, ReadOnlySpan<byte> source, out string? error)
-    {
-        using var memory = new ScriptMemory(server.Memory, tenant);
-        error = ScriptMemory.Refusal;
-        if (!memory.TryAdd(CompiledScript.CompileBytes(source.Length)) || CompiledScript.Compile(source, out error) is not { } script)
-            return null;
-        cache.Add(scope, new(script.Sha, script));
-        return script;
     }
 
-    /// <summary>The outcome for a long source. The script itself is in the cache, where its memory counts.</summary>
-    internal sealed record Outcome(string Sha, string? Error, TimeSpan Time);
+    private Outcome FindOrCompile(string tenant, string scope, string sha, ReadOnlySpan<byte> source)
+    {
+        if (cache.Find(scope, sha)?.Script is { } known)
+            return new(known, null, 0);
+        using var memory = new ScriptMemory(server.Memory, tenant);
+        var (error, bytes) = ((string?)ScriptMemory.Refusal, CompiledScript.CompileBytes(source.Length));
+        if (!memory.TryAdd(bytes) || CompiledScript.Compile(source, out error) is not { } script)
+            return new(null, error, bytes);
+        cache.Add(scope, script, source);
+        return new(script, null, script.Size);
+    }
+
+    private readonly record struct Outcome(CompiledScript? Script, string? Error, long Bytes);
+
+    /// <summary>The scripts of one command. The compiler's thread owns them until <see cref="Work"/> ends.</summary>
+    private sealed class Compilation(ServerContext server, string tenant) : IDisposable
+    {
+        public Task Work { get; set; } = Task.CompletedTask;
+
+        public ScriptMemory Memory { get; } = new(server.Memory, tenant);
+
+        public Dictionary<string, Outcome> Outcomes { get; } = [];
+
+        /// <summary>The error of each source without an outcome.</summary>
+        public string Refusal { get; set; } = ScriptAttempt.TimedOut;
+
+        public TimeSpan UnchargedTime { get; set; }
+
+        public void Dispose()
+        {
+            if (Work.IsCompleted)
+                Memory.Dispose();
+            else
+                _ = Work.ContinueWith(_ => Memory.Dispose(), TaskScheduler.Default);
+        }
+    }
 }

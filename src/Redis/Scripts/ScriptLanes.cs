@@ -81,6 +81,10 @@ internal sealed class ScriptLanes
                 if (--job.Client.Jobs == 0)
                     (job.Client.Lane, job.Client.ShouldChangeLane) = (null, false);
             }
+
+            // Connections take turns, because each job of a pipeline may take seconds.
+            if (lane.IsLong && jobs.Count > 0)
+                MoveToEnd(jobs[0].Client, lane, lane);
         }
 
         jobs.ForEach(static job => job.Complete());
@@ -94,8 +98,7 @@ internal sealed class ScriptLanes
             var (tenant, client) = (_tenants[from.Scope], first.Client);
             client.Lane = tenant.Open.Find(static lane => lane.IsLong) ?? Open(tenant, first, route: null);
             client.ShouldChangeLane = true;
-            client.Lane.Jobs.AddRange(from.Jobs.FindAll(job => job.Client == client));
-            from.Jobs.RemoveAll(job => job.Client == client);
+            MoveToEnd(client, from, client.Lane);
         }
     }
 
@@ -103,6 +106,13 @@ internal sealed class ScriptLanes
     {
         lock (_gate)
             return _tenants.GetValueOrDefault(scope)?.Open.Find(static lane => lane.IsLong);
+    }
+
+    private static void MoveToEnd(ScriptClient client, ScriptLane from, ScriptLane to)
+    {
+        var jobs = from.Jobs.FindAll(job => job.Client == client);
+        from.Jobs.RemoveAll(job => job.Client == client);
+        to.Jobs.AddRange(jobs);
     }
 
     private ScriptLane Choose(TenantLanes tenant, ScriptJob job, PartitionRoute route)

@@ -21,9 +21,6 @@ internal sealed class ScriptService(ServerContext server, CommandIndex commands)
     /// <summary>Number of SET and GET in a row that run like scripts. Further ones wait for the replies, and take their own, faster way.</summary>
     private const int MaxFollowers = 64;
 
-    /// <summary>Memory of the scripts that one EXEC may compile. A compiled script can be thirty times as large as its source.</summary>
-    private const long MaxExecCompiledBytes = 16 << 20;
-
     private const byte LoadAction = 1, FlushAction = 2;
 
     private static readonly int Level = FeatureLevel.Of(CommandKind.Expected);
@@ -50,8 +47,25 @@ internal sealed class ScriptService(ServerContext server, CommandIndex commands)
         if (!session.Server.AllowsScripts || session.MultiExec.IsOpen)
             return true;
         var (service, isLoad) = (Of(session), !session.LastCommand!.IsScript);
-        return (isLoad && session.DescribeQuotaRefusal() is not null)
+        return (isLoad && session.Prepared is null && session.DescribeQuotaRefusal() is not null)
             || service.Compiler.TryPrepare(session, isLoad ? a[2] : HasSha(a[0]) ? service.Find(session, a[1])?.Source : a[1]);
+    }
+
+    public bool TryPrepareExec(RespSession session)
+    {
+        if (DescribeRefusal() is not null)
+            return true;
+        var sources = new List<byte[]>();
+        for (var i = 0; i < session.MultiExec.Count && session.Prepared is null; i++)
+        {
+            var arguments = session.MultiExec.GetQueued(i, out var command);
+            if (!command.HasSource)
+                continue;
+            if ((HasSha(arguments[0]) ? Find(session, arguments[1])?.Source : arguments[command.IsScript ? 1 : 2].ToArray()) is { } source)
+                sources.Add(source);
+        }
+
+        return Compiler.TryPrepareAll(session, [.. sources.Distinct()]);
     }
 
     /// <summary>Returns why this node runs no scripts, or null.</summary>
@@ -81,13 +95,13 @@ internal sealed class ScriptService(ServerContext server, CommandIndex commands)
     public ReplyPlan PlanExec(RespSession session, List<(RespCommand Command, byte[][] Arguments)> queued, WatchedRevision[] watched)
     {
         var steps = new ScriptStep[queued.Count];
-        using var memory = new ScriptMemory(server.Memory, session.Tenant);
+        var compiled = 0L;
         for (var i = 0; i < steps.Length; i++)
         {
             var step = steps[i] = ReadStep(session, queued[i].Command, queued[i].Arguments);
-            var refusal = memory.Used + step.CompiledBytes > MaxExecCompiledBytes
-                ? $"EXECABORT the new scripts of the transaction need more than {MaxExecCompiledBytes >> 20} MiB; nothing was changed"
-                : step.Error == ScriptMemory.Refusal || !memory.TryAdd(step.CompiledBytes) ? ScriptMemory.Refusal : null;
+            var refusal = (compiled += step.CompiledBytes) > ScriptCompiler.MaxExecBytes
+                ? $"EXECABORT the new scripts of the transaction need more than {ScriptCompiler.MaxExecBytes >> 20} MiB; nothing was changed"
+                : step.Error is ScriptMemory.Refusal or ScriptAttempt.TimedOut ? step.Error : null;
             if (refusal is not null)
                 return new ScriptJob(session, [new(step.Command, step.Arguments) { Error = refusal }], watched: null).FirstPlan;
         }
@@ -144,7 +158,7 @@ internal sealed class ScriptService(ServerContext server, CommandIndex commands)
     {
         var (step, compiled) = (new ScriptStep(command, a), 0L);
         // In an EXEC it runs after the commit, but a later EVALSHA of the queue needs its script now.
-        if (command.Name == "script|load")
+        if (command is { HasSource: true, IsScript: false })
             Compiler.Load(session, a[2], out _, out compiled);
         if (!command.IsScript)
             return step with { CompiledBytes = compiled };

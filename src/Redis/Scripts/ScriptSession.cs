@@ -1,3 +1,4 @@
+using System.Globalization;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
@@ -106,7 +107,8 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
             return refusal;
         if (command.EncodeInMulti is not { } encode)
         {
-            command.Handle!(_session, a);
+            if (command.Name != "time" || !TryWriteGroupTime(step))
+                command.Handle!(_session, a);
             return null;
         }
 
@@ -125,6 +127,20 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
 
         (_operation.Plan, _operation.HasDates) = (plan.AsBatch(_sink.Count != 1 && _sink.Complete()), _sink.HasDates);
         return null;
+    }
+
+    /// <summary>Answers TIME if this node's clock is wrong. Scripts compute expiry dates from it, and keys expire by their group's time.</summary>
+    private bool TryWriteGroupTime(ScriptStep step)
+    {
+        var keys = _session.Keys;
+        var time = service.Server.Executor.TimeOf(keys.RouteOf(step.Keys.Count > 0 ? keys.HashOf(step.Keys[0]) : 0).Group);
+        var date = time.ToWall(time.Now);
+        if (time.Now == 0 || Math.Abs(date - service.Server.Clock.GetUtcNow().ToUnixTimeMilliseconds()) < GroupTime.LargestIgnoredLead)
+            return false;
+        _session.Writer.Array(2);
+        _session.Writer.Bulk((date / 1000).ToString(CultureInfo.InvariantCulture));
+        _session.Writer.Bulk((date % 1000 * 1000).ToString(CultureInfo.InvariantCulture));
+        return true;
     }
 
     private string? DescribeRefusal(ScriptStep step, RespCommand command, RespArguments a)

@@ -29,6 +29,7 @@ internal static class ScriptRows
             },
             OnAllNodes("script|load", 3, Flags, "<script>", "Keeps a script for EVALSHA.", ScriptCommands.Load) with
             {
+                HasSource = true,
                 TryPrepare = ScriptService.TryPrepare,
                 IsSlow = true,
             },
@@ -39,6 +40,7 @@ internal static class ScriptRows
         OnGroup(name, -3, flags, NoKeys, "scripting", summary, static (s, a, _) => ScriptService.Of(s).Plan(s, s.LastCommand!, a), keyUse) with
         {
             IsScript = true,
+            HasSource = true,
             FindKeys = static a => KeyPositions.Counted(a, 2),
             TryPrepare = ScriptService.TryPrepare,
             IsSlowWhen = static (s, a) => ScriptService.Of(s).IsSlow(s, a),

@@ -10,7 +10,7 @@ internal sealed class CompiledScript
 {
     public const int MaxSourceBytes = 256 * 1024;
 
-    private CompiledScript(ReadOnlySpan<byte> source, Prototype code, ScriptTraits traits) =>
+    public CompiledScript(ReadOnlySpan<byte> source, Prototype code, ScriptTraits traits) =>
         (Sha, SourceLength, Code, Traits, Size) = (ShaOf(source), source.Length, code, traits, SizeOf(code));
 
     public string Sha { get; }

@@ -1,9 +1,11 @@
 using System.Diagnostics;
+using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Redis.Scripts;
+using RaftKv.Redis.Scripts.Interpreter;
 using RaftKv.Tests.Harness;
 using Xunit;
 
@@ -221,6 +223,64 @@ public sealed class ScriptTests : IDisposable
         Assert.NotSame(pause, session.PauseTask);
     }
 
+    [Theory]
+    [InlineData("EVAL @ 0", ":1")]
+    [InlineData("SCRIPT LOAD @", "[0-9a-f]{40}")]
+    public async Task The_sources_of_a_transaction_are_compiled_while_its_connection_pauses(string command, string reply)
+    {
+        await RunAsync(Double);
+        var session = _fixture.Server.Clients.Single().Session;
+        var pause = session.PauseTask;
+        Assert.Matches($"3 :3 {reply} -ERR Error compiling", await RunAsync($"MULTI / INCR k / {With("return 1")} / {With("(")} / EXEC"));
+        Assert.NotSame(pause, session.PauseTask);
+        Assert.Matches($"1 {reply} :7 .OK$", await RunAsync($"MULTI / {With("return 1".PadRight(9000))} / EXEC / {Eval("return 7")} / SCRIPT FLUSH"));
+        await TurnUntilAsync(() => _fixture.Server.Context.Memory.Used == 0);
+
+        string With(string source) => command.Replace("@", $"'{source,5000}'");
+    }
+
+    [Fact]
+    public void A_script_that_is_too_large_for_the_cache_keeps_its_source_and_displaces_no_other()
+    {
+        _fixture.InputLimit = 16 << 20;
+        var cache = new ScriptCache(_fixture.Server.Context.Memory);
+        var source = Encoding.ASCII.GetBytes(string.Concat(Enumerable.Repeat("a = function() end ", 11_000)));
+        var script = new CompiledScript(source, LuaCompiler.Compile(Encoding.ASCII.GetString(source), new StoppedClock(), out _)!, default);
+        cache.Add("t:1", new("0", null, [1]));
+        cache.Add("t:1", script, source);
+        Assert.NotNull(cache.Find("t:1", "0"));
+        Assert.Equal(source, cache.Find("t:1", script.Sha)!.Source);
+    }
+
+    [Fact]
+    public async Task A_date_from_TIME_is_right_on_a_node_with_a_wrong_clock()
+    {
+        Executor.WallLead = 3_600_000;
+        Assert.Equal("+OK :1 :100", await RunAsync($"SET k 1 / {Eval("return redis.call('EXPIREAT', 'k', redis.call('TIME')[1] + 100)")} / TTL k"));
+    }
+
+    [Fact]
+    public async Task Connections_take_turns_with_their_long_scripts()
+    {
+        var slow = Eval("for i = 1, 1001 do redis.call('PING') end return redis.call('INCR', 'k')");
+        await RunAsync(slow);
+        var session = _fixture.Server.Clients.Single().Session;
+        var lanes = ScriptService.Of(session).Lanes;
+        await BeginAsync(Eval("redis.call('SET', 'k', 0)"));
+        var state = ScriptClient.Of(session);
+        // A stalled machine makes the first script long, and the connection then admits no further one.
+        var isStalled = state.Lane!.IsLong;
+        _client.Send($"{slow}\r\n{slow}\r\n{slow}\r\n");
+        await UntilAsync(() => isStalled || state.Jobs == 4);
+        Executor.TurnLast();
+        await UntilAsync(() => Executor.Waiting == 1);
+        var other = _fixture.Connect();
+        other.Send(slow + "\r\n");
+        await UntilAsync(() => lanes.Peek(state.Lane!, state.Jobs) is not null);
+        Assert.Equal(":2", await RunAsync("", other));
+        Assert.EndsWith(":1 :3 :4", await RunAsync(""), StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task Invalid_scripts_count_towards_the_limit_of_a_transaction()
     {
@@ -341,5 +401,11 @@ public sealed class ScriptTests : IDisposable
         await TurnUntilAsync(() => (replies += client.Received()).EndsWith(End, StringComparison.Ordinal) || client.IsClosed);
         Assert.False(client.IsClosed);
         return string.Join(' ', replies[..^End.Length].Split("\r\n").Where(line => line is "$-1" or [not '$', ..]));
+    }
+
+    private sealed class StoppedClock : TimeProvider
+    {
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
+            base.CreateTimer(callback, state, Timeout.InfiniteTimeSpan, period);
     }
 }
