@@ -24,6 +24,9 @@ public readonly record struct GroupTime(long Now, long WallLead)
     /// <summary>Converts log time to a date of the wall clocks.</summary>
     public long ToWall(long time) => Add(time, Shift);
 
+    /// <summary>Returns a preferred shift if the lead differs too little from it to matter; otherwise <see cref="Shift"/>.</summary>
+    public long ShiftNear(long preferred) => Math.Abs(WallLead - preferred) < LargestIgnoredLead ? preferred : Shift;
+
     private static long Add(long time, long shift)
     {
         var sum = (Int128)time + shift;

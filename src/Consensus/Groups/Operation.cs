@@ -108,6 +108,9 @@ public abstract class Operation
         set => (field, _dateShift) = (value, 0);
     }
 
+    /// <summary>The shift of dates with which the caller has predicted the result. See <see cref="GroupTime.ShiftNear"/>.</summary>
+    public long PreferredDateShift { get; set; }
+
     /// <summary>Monotonic nanoseconds after which the operation ends as Unavailable or OutcomeUnknown.</summary>
     public long Deadline { get; set; } = long.MaxValue;
 
@@ -431,7 +434,7 @@ public abstract class Operation
     /// <param name="wallLead">See <see cref="GroupTime.WallLead"/>.</param>
     internal void ConvertDates(long wallLead)
     {
-        var shift = new GroupTime(0, wallLead).Shift;
+        var shift = new GroupTime(0, wallLead).ShiftNear(PreferredDateShift);
         if (shift != _dateShift)
             CommandTable.ShiftDates(Command.WritableSpan, _dateShift - shift);
         _dateShift = shift;

@@ -96,6 +96,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
             operation = new PendingOperation<T>();
         operation._owners = 1;
         operation.HasDates = false;
+        operation.PreferredDateShift = 0;
         operation.Place = default;
         return operation;
     }

@@ -292,6 +292,9 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
         {
             if (_output.IsBroken)
             {
+                // A later script that is still in its lane would become the first operation, and run without this one.
+                if (operation is { IsDeferred: true, Plan.Steps: ScriptedCommand } && !_pending.AreAllDone)
+                    return;
                 if (ExecReplies.MessagesOf(operation).Length > 0 && TryDeferToPool(operation, isPoolThread))
                     return;
                 _results.CancelWait();

@@ -173,5 +173,8 @@ internal sealed class RespOperation(PendingOperations pending) : Operation
     protected override void OnCompleted() => pending.OnCompleted(this);
 
     /// <summary>Reserves for the present <see cref="StepBytes"/> of the first operation, without waiting.</summary>
-    public bool TryReserveStep() => pending.Results.TryReserve(this, Result.Length, isNext: true);
+    public bool TryReserveStep() => ReserveStep?.Invoke(StepBytes) ?? pending.Results.TryReserve(this, Result.Length, isNext: true);
+
+    /// <summary>Reserves the bytes of a step for an operation that belongs to no connection; otherwise null.</summary>
+    public Func<long, bool>? ReserveStep { get; init; }
 }

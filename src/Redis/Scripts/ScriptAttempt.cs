@@ -31,7 +31,8 @@ internal sealed class ScriptAttempt : IDisposable
     private readonly IKeyRouter?[] _routers = new IKeyRouter?[TenantDatabase.Count];
     private readonly Dictionary<uint, GroupTime> _times = [];
     private long _bytes;
-    private bool _hasDates, _hasWritten;
+    private long? _dateShift;
+    private bool _hasDates;
 
     public ScriptAttempt(ServerContext server, ScriptJob first, TransactionRetry retry, bool trustsReplica)
     {
@@ -58,14 +59,12 @@ internal sealed class ScriptAttempt : IDisposable
     {
         var address = new RequestKeys(_routers[session.Database] ??= session.Keys);
         var isTogether = CommandSink.TryAddKeys(command, ref address);
-        var lists = address.Hash is null;
-        if (!isTogether || (lists && !address.TryAddAll()))
+        if (!isTogether || (address.Hash is null && !address.TryAddAll()))
             return null;
         var time = TimeOf(address.Route.Group);
         var call = new ScriptCall(job, command, session.Database, address)
         {
             Prediction = new(time.Now),
-            ListsAfterWrite = lists && _hasWritten,
             ShowsDate = session.LastCommand!.Name is "expiretime" or "pexpiretime",
         };
         _hasDates |= hasDates;
@@ -78,6 +77,7 @@ internal sealed class ScriptAttempt : IDisposable
     public async ValueTask AddAsync(ScriptCall call, bool isSeen)
     {
         var set = Keys.Link(call, isSeen);
+        call.FollowsWrite = set.Writes.Count > 0;
         // The commit need not check a read twice.
         if (call.IsWrite)
             set.Reads?.Clear();
@@ -87,9 +87,9 @@ internal sealed class ScriptAttempt : IDisposable
             return;
         _bytes += call.Command.Length + Prediction.Size;
         if (_bytes > CommandLimits.CommandCeiling - _server.Limits.MaxWatchedBytes - (1 << 20))
-            throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Command));
+            throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Command)) { IsLimit = true };
         if (_calls.Count == CommandLimits.AccessCeiling / 2)
-            throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Accesses));
+            throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Accesses)) { IsLimit = true };
         Memory.Add(CallBytes + (2L * call.Command.Length));
         if (isSeen)
             await Predictor.PredictAsync(call, set).ConfigureAwait(false);
@@ -99,12 +99,22 @@ internal sealed class ScriptAttempt : IDisposable
             call.Prediction = call.Prediction.WithExactExpiry();
         if (call.IsWrite)
             set.Writes.Add(call);
-        _hasWritten |= call.IsWrite;
         _calls.Add(call);
     }
 
     /// <summary>Removes the calls of a job that has not ended. The predictor still shows them, so no call may follow.</summary>
     public void KeepCalls(int count) => _calls.RemoveRange(count, _calls.Count - count);
+
+    /// <summary>Replaces the commit of a run that has not ended. True if its reads of the stored state may belong to different moments.</summary>
+    public async ValueTask<bool> HasChangedReadsAsync()
+    {
+        // A loop repeats its reads. Nothing is committed, so a collision of hashes does no harm to the data.
+        var seen = new HashSet<(int, int, Prediction)>();
+        _calls.RemoveAll(call => call.IsWrite || call.FollowsWrite
+            || !seen.Add((call.Database, BytesComparer.Instance.GetHashCode(call.Command), call.Prediction)));
+        _retry.Release();
+        return _calls.Count > 1 && (await CommitAsync([]).ConfigureAwait(false)).Mispredicted is not null;
+    }
 
     /// <summary>Sends the batch: as a query if it only reads in one partition, and as a transaction if it has several.</summary>
     public ValueTask<CommitOutcome> CommitAsync(WatchedRevision[] watched)
@@ -150,6 +160,7 @@ internal sealed class ScriptAttempt : IDisposable
         else
             operation.AddressTransaction(routers);
         (operation.Deadline, operation.HasDates) = (Deadline, _hasDates);
+        operation.PreferredDateShift = _dateShift ?? 0;
         return operation.RunAsync(_server.Executor, ReadOutcome, CancellationToken.None);
     }
 
@@ -180,6 +191,7 @@ internal sealed class ScriptAttempt : IDisposable
         if (_times.TryGetValue(group, out var time))
             return time;
         time = _server.Executor.TimeOf(group);
+        time = time with { WallLead = time.ShiftNear(_dateShift ??= time.ToWall(0)) };
         return _times[group] = time.Now > 0 ? time : new GroupTime(Math.Max(1, _server.WallTime), 0);
     }
 

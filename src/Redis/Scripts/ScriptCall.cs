@@ -1,5 +1,7 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 
@@ -24,8 +26,12 @@ internal sealed class ScriptCall(ScriptJob job, byte[] command, int database, Re
     /// <summary>False for a read of all keys, such as SCAN.</summary>
     public bool HasKeys => !CommandTable.ReadKeys(CommandEnvelope.Kind(Command), Command.AsSpan(CommandEnvelope.Size)).IsEmpty;
 
-    /// <summary>True for a read of all keys behind a write. Its prediction does not show that write.</summary>
-    public bool ListsAfterWrite { get; init; }
+    /// <summary>True if the result may depend on an earlier write of the attempt.</summary>
+    public bool FollowsWrite { get; set; }
+
+    /// <summary>True for a listing that needs the positions or the revisions of written keys. Only the commit knows these.</summary>
+    public bool IsUnpredictable =>
+        FollowsWrite && (CommandEnvelope.Kind(Command) == CommandKind.KeyAt || (TryReadScan(out var scan) && !scan.NamesOnly));
 
     /// <summary>True if the script sees the key's expiry time as a date, as with PEXPIRETIME.</summary>
     public bool ShowsDate { get; init; }
@@ -34,6 +40,12 @@ internal sealed class ScriptCall(ScriptJob job, byte[] command, int database, Re
 
     /// <summary>True if the script has not seen the result, and only relies on it being no error.</summary>
     public bool IsAssumed => Prediction.Digest == 0;
+
+    public bool TryReadScan(out ScanCommand scan)
+    {
+        scan = default;
+        return CommandEnvelope.Kind(Command) == CommandKind.Scan && ScanCommand.TryRead(Command.AsSpan(CommandEnvelope.Size), out scan);
+    }
 }
 
 /// <summary>The outcome of a commit. The default value is a success.</summary>

@@ -87,12 +87,11 @@ internal sealed partial class ScriptHost(ScriptService service, ScriptAttempt at
         var limits = _job.IsLong ? _longLimits : _shortLimits;
         var result = await step.Script!.RunAsync(step.Keys, step.Values, this, limits, _job.Protocol, cancellation).ConfigureAwait(false);
         attempt.Memory.Remove(_luaBytes);
-        if (_job.IsLong)
-            _job.LuaTime += result.Time;
+        _job.LuaTime += result.Time;
         if (result.End != ScriptEnd.ExceededLimit)
             return result.Reply;
         _job.RequireLongRun();
-        throw new ScriptStopException(Encoding.Latin1.GetString(result.Reply.AsSpan(1..^2)));
+        throw new ScriptStopException(Encoding.Latin1.GetString(result.Reply.AsSpan(1..^2))) { IsLimit = true };
     }
 
     private Task PaceAsync()

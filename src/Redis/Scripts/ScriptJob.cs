@@ -73,7 +73,7 @@ internal sealed class ScriptJob(RespSession caller, ScriptStep[] steps, WatchedR
     /// <summary>True if any run has called a write.</summary>
     public bool HasWritten { get; set; }
 
-    /// <summary>Time that long runs have spent in Lua.</summary>
+    /// <summary>Time that all runs have spent in Lua.</summary>
     public TimeSpan LuaTime { get; set; }
 
     /// <summary>An exception that ends the client's connection; null if there was none.</summary>

@@ -33,7 +33,7 @@ internal sealed class ScriptKeys
             set = set is null || set == key.Set ? key.Set : set.Keys.Count < key.Set.Keys.Count ? key.Set.Absorb(set) : set.Absorb(key.Set);
         }
 
-        return set ?? new KeySet { NeedsReplica = true };
+        return set ?? CollectListedWrites(call);
     }
 
     public TransactionFootprint FindFootprint(int database)
@@ -48,6 +48,21 @@ internal sealed class ScriptKeys
         }
 
         return footprint;
+    }
+
+    /// <summary>Returns a set with the writes that a listing can see. A loop of SCAN and DEL has none, because its cursor has passed them.</summary>
+    private KeySet CollectListedWrites(ScriptCall call)
+    {
+        var (listing, sets) = (new KeySet { NeedsReplica = true }, new HashSet<KeySet>());
+        var isScan = call.TryReadScan(out var scan);
+        foreach (var (name, key) in _databases[call.Database] ?? [])
+        {
+            var isListed = !isScan || (name.AsSpan().SequenceCompareTo(scan.From) >= (scan.Exclusive ? 1 : 0) && scan.Contains(name));
+            if (isListed && key.IsWritten && sets.Add(key.Set))
+                listing.Writes.AddRange(key.Set.Writes);
+        }
+
+        return listing;
     }
 
     internal sealed class Key(byte[] name)

@@ -24,6 +24,9 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
     /// <summary>After so many conflicts, the mispredicted job leaves the lane. It may never succeed, and the other jobs would fail with it.</summary>
     private const int MaxSharedConflicts = 8;
 
+    /// <summary>Maximum number of runs in a round that exceed a limit while their keys change.</summary>
+    private const int MaxOverruns = 3;
+
     /// <summary>After a conflict, so many rounds of its clients reserve before their first attempt, which would probably fail otherwise.</summary>
     private const int BusyRounds = 32;
 
@@ -112,13 +115,27 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
             await retry.WaitAsync(default, new TransactionFootprint { Reads = keys, Writes = keys }, CancellationToken.None).ConfigureAwait(false);
         }
 
-        for (var (conflicts, assumes) = (0, true); ; conflicts++)
+        for (var (conflicts, overruns, assumes) = (0, 0, true); ; conflicts++)
         {
             TransactionFootprint? footprint;
             using (var attempt = new ScriptAttempt(server, first, retry, trustsReplica: conflicts < ManyConflicts))
             {
-                if (!await TryRunJobsAsync(attempt, assumes).ConfigureAwait(false))
-                    return;
+                try
+                {
+                    if (!await TryRunJobsAsync(attempt, assumes).ConfigureAwait(false))
+                        return;
+                }
+                catch (ScriptStopException stop) when (stop.IsLimit)
+                {
+                    if (!await attempt.HasChangedReadsAsync().ConfigureAwait(false))
+                        throw;
+                    if (++overruns == MaxOverruns)
+                        throw new ScriptStopException($"TRYAGAIN other clients changed the keys in each run, and the last ended with: {stop.Error}");
+                    // The loop may be endless, so its next run reserves no keys.
+                    await retry.WaitAsync(default, footprint: null, CancellationToken.None).ConfigureAwait(false);
+                    continue;
+                }
+
                 var outcome = await attempt.CommitAsync(first.Watched).ConfigureAwait(false);
                 if (outcome.Mispredicted is not { } call)
                 {
@@ -126,8 +143,8 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
                     return;
                 }
 
-                if (call.ListsAfterWrite && conflicts >= ManyConflicts)
-                    throw new ScriptStopException("ERR a script cannot list or count keys that it has added or removed itself; nothing was changed");
+                if (call.IsUnpredictable && conflicts >= ManyConflicts)
+                    throw new ScriptStopException("ERR a script cannot use RANDOMKEY or SCAN with TYPE on keys it has written; nothing was changed");
                 if (conflicts >= MaxSharedConflicts)
                     call.Job.RequireLongRun();
                 assumes &= !call.IsAssumed;

@@ -18,13 +18,24 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
 {
     private const string NotAllowed = "ERR This Redis command is not allowed from script";
 
+    /// <summary>Memory for each byte that a step keeps: the bytes may double before it reserves again, and its reply copies them.</summary>
+    private const int StepCopies = 16;
+
     private readonly CommandSink _sink = new();
     private readonly PooledBuffer _reply = new(), _arguments = new();
     private readonly List<ArgumentRange> _ranges = [];
     private readonly List<ScriptCall> _calls = [];
 
     // Holds a command and its result for the reply format. It belongs to no connection, and is never submitted.
-    private readonly RespOperation _operation = new(null!);
+    private readonly RespOperation _operation = new(null!)
+    {
+        ReserveStep = bytes =>
+        {
+            attempt.Memory.AddTemporary(StepCopies * bytes);
+            return true;
+        },
+    };
+
     private RespSession _session = null!;
     private ScriptJob _job = null!;
 
@@ -148,9 +159,9 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
         var limits = service.Server.Limits;
         if (!command.AcceptsCount(a.Count))
             return "ERR Wrong number of args calling Redis command from script";
-        // MULTI refuses these four only because they have several steps.
+        // MULTI refuses these only because they have several steps, conditions or much work.
         if ((command.Flags & (CommandFlags.NoScript | CommandFlags.NoMulti)) != 0
-            && command.Name is not ("keys" or "setbit" or "bitfield" or "bitop"))
+            && command.Name is not ("keys" or "setbit" or "bitfield" or "bitop" or "msetnx" or "lcs"))
             return NotAllowed;
         if (command.WaitsWhen?.Invoke(a) is true)
             return $"ERR {command.Name} command is not allowed with BLOCK option from scripts";
@@ -164,7 +175,9 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
                 return $"ERR an argument has {a[i].Length} bytes; the limit is {limits.MaxValueBytes} bytes";
         }
 
-        return _session.DescribeMissingRole(command) ?? command.DescribeRefusalInMulti(_session, a);
+        // Unlike in MULTI, each step of a sort or a search sees the earlier commands.
+        var isComputed = command is { Name: "sort" or "sort_ro" } or { Group: "geo" };
+        return _session.DescribeMissingRole(command) ?? (isComputed ? null : command.DescribeRefusalInMulti(_session, a));
     }
 
     /// <summary>Lists the calls of the operation. A later step needs no conditions, because the commit checks the reads before it.</summary>
@@ -193,7 +206,7 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
         body.CopyTo(command.AsSpan(CommandEnvelope.Size));
         if (attempt.CreateCall(_job, _session, command, _operation.HasDates) is not { } call)
             return kind is CommandKind.Scan or CommandKind.Count or CommandKind.KeyAt ? Replies.NotTogetherInExec : Replies.KeysApart;
-        // A listing does not show the writes of earlier jobs in the attempt.
+        // A listing conflicts with any new key in its range, and would fail the other jobs of the attempt.
         if (!call.Address.HaveSingleHash && !call.HasKeys)
             _job.RequireLongRun();
         _job.HasWritten |= call.IsWrite;
@@ -222,7 +235,7 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
 
         var bytes = (long)_operation.Result.Length + result.Length;
         if (bytes > CommandLimits.ResultCeiling)
-            throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Result));
+            throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Result)) { IsLimit = true };
         attempt.Memory.AddTemporary((4 * bytes) + _operation.StepBytes + (_operation.Plan.WorkBytes?.Invoke(bytes) ?? 0));
         if (_operation.Plan.IsBatch)
             _operation.Result.WriteUInt32((uint)result.Length);

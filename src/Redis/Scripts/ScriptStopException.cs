@@ -5,4 +5,7 @@ namespace RaftKv.Redis.Scripts;
 internal sealed class ScriptStopException(string? error) : Exception(error)
 {
     public string? Error { get; } = error;
+
+    /// <summary>True if the run has exceeded a limit. Reads of different moments can lead a correct script there.</summary>
+    public bool IsLimit { get; init; }
 }

@@ -159,6 +159,7 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
             {
                 Trace = caller.Trace,
                 HasDates = caller.HasDates,
+                PreferredDateShift = caller.PreferredDateShift,
             })];
         var isReadOnly = _parts.TrueForAll(p => p.IsReadOnly);
         ChooseSharingGroup();

@@ -11,7 +11,7 @@ namespace RaftKv.Engine.State.Execution;
 /// memory: the transaction reads its own writes, and no other request sees them.
 /// </summary>
 /// <remarks>Operations on all keys of a partition ignore staged writes. A transaction that uses them is refused: see
-/// <see cref="KeyTracker.IsPartitionWide"/>.</remarks>
+/// <see cref="KeyTracker.IsPartitionWide"/>. Only a script's rehearsal lists them, with <see cref="TryListNextStagedKey"/>.</remarks>
 internal sealed class StagedState(SlicedState state) : IGroupState
 {
     /// <summary>Each group keeps the memory for this many changes between two transactions.</summary>
@@ -32,6 +32,9 @@ internal sealed class StagedState(SlicedState state) : IGroupState
     private readonly Dictionary<uint, StagedElements> _elements = [];
     private PreparedTransactions? _prepared;
     private long _runBytes;
+
+    // The staged keys with a value, in order; null until a listing needs them.
+    private List<byte[]>? _sortedKeys;
 
     public bool IsActive { get; private set; }
 
@@ -75,6 +78,7 @@ internal sealed class StagedState(SlicedState state) : IGroupState
 
         _growth.Clear();
         _elements.Clear();
+        _sortedKeys = null;
         return taken;
     }
 
@@ -197,6 +201,25 @@ internal sealed class StagedState(SlicedState state) : IGroupState
     public bool TryListNextKey(Space space, ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key, out ListedKey listed) =>
         state.TryListNextKey(space, from, exclusive, key, out listed);
 
+    /// <summary>Like <see cref="TryListNextKey"/>, with the staged writes. All listings of one staging must be in the same space.</summary>
+    public bool TryListNextStagedKey(Space space, ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key, out ListedKey listed)
+    {
+        _sortedKeys ??= [.. _changes.Select(c => c.Change).Where(c => c.Space == space && c.Value is not null).Select(c => c.Key).Order(ByteOrder)];
+        var place = _sortedKeys.BinarySearch(from.ToArray(), ByteOrder);
+        var staged = _sortedKeys.ElementAtOrDefault(place < 0 ? ~place : exclusive ? place + 1 : place);
+        while (state.TryListNextKey(space, from, exclusive, key, out listed) && (staged is null || key.Span.SequenceCompareTo(staged) < 0))
+        {
+            if (FindStaged(space, key.Span) is not { } removed)
+                return true;
+            from = removed.Key;
+            exclusive = true;
+        }
+
+        key.Clear();
+        key.Write(staged);
+        return staged is not null && TryGetListed(space, staged, out listed);
+    }
+
     public bool TryGetKeyAt(Space space, long position, PooledBuffer key) => state.TryGetKeyAt(space, position, key);
 
     public long CountBelow(Space space, ReadOnlySpan<byte> key) => state.CountBelow(space, key);
@@ -230,6 +253,7 @@ internal sealed class StagedState(SlicedState state) : IGroupState
         // Other keyspaces are not staged. The lease clock, the only such record, is loaded again after the entry.
         if (space.Keyspace is not (Keyspace.User or Keyspace.Elements))
             return;
+        _sortedKeys = null;
         // The key of a collection counts the bytes of its elements.
         var isElement = space.Keyspace == Keyspace.Elements;
         if (isElement)

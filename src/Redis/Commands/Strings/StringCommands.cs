@@ -165,6 +165,8 @@ internal static class StringCommands
     {
         if (a.Count % 2 == 0)
             return ReplyPlan.Fail("ERR wrong number of arguments for 'msetnx' command");
+        if (sink.IsExec)
+            return new ScriptedMSetNx(a.ToArrays()).Begin(sink);
         for (var i = 1; i < a.Count; i += 2)
         {
             sink.IsAllOrNothing = true;

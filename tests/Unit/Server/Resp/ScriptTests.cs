@@ -42,6 +42,10 @@ public sealed class ScriptTests : IDisposable
     [InlineData("ZADD k 1 a 2 @", "ZINCRBY k 5 a / ZRANK k a / ZUNIONSTORE j 1 k / ZPOPMIN k / ZREMRANGEBYSCORE j 0 3 / ZRANGE j 0 -1 WITHSCORES")]
     [InlineData("XADD k * f @", "XADD k * f v / XGROUP CREATE k g 0 / XREADGROUP GROUP g c STREAMS k > / XAUTOCLAIM k g d 0 0 / XPENDING k g")]
     [InlineData("MSET a @ b 2", "KEYS * / SCAN 0 / DBSIZE / RPUSH new @ @ / DEL a / LRANGE new 0 -1 / GEOADD g 1 1 m / GEODIST g m m")]
+    [InlineData("RPUSH k @", "MSETNX a abc b xbc / MSETNX c 1 k 2 / MSETNX d 1 / MSETNX d 2 / MGET a b c d / LCS a b / LCS a b IDX")]
+    [InlineData("RPUSH k a @", "RPUSH k b / MSET wa 2 wb 1 / SORT k ALPHA STORE j / LPOP j 9 / LTRIM k 0 0 / SORT k BY w* GET w* GET #")]
+    [InlineData("GEOADD k 1 1 @", "GEOADD k 1 1.1 m / GEOSEARCHSTORE j k FROMMEMBER m BYRADIUS 50 km / ZCARD j / GEORADIUSBYMEMBER k m 1 km")]
+    [InlineData("MSET a @ b 2 d 3 / SADD s @", "DEL b s / KEYS * / SET c 1 / SET d 4 / RENAME a z / KEYS z* / SCAN 0 / DBSIZE / DEL c d z / KEYS *")]
     public async Task Commands_in_a_script_have_the_replies_that_they_have_alone(string setup, string commands)
     {
         foreach (var (element, hasLease) in new[] { ("e", true), ("e", false), (new string('e', 17_000), true) })
@@ -113,7 +117,7 @@ public sealed class ScriptTests : IDisposable
     [InlineData("redis.call('DEL', 'lock')", "WRONGTYPE", "1")]
     [InlineData("redis.pcall('MSET', 'j', 1, 'lock', 1)", "WRONGTYPE", "$-1")]
     [InlineData("redis.pcall('SET', 'guarded', 1)", "STALETOKEN", "$-1")]
-    [InlineData("return redis.call('DBSIZE')", "cannot list", "$-1")]
+    [InlineData("return redis.call('SCAN', 0, 'TYPE', 'string')", "SCAN with TYPE", "$-1")]
     [InlineData("local s = 'x' while true do s = s .. s end", "-", "$-1")]
     public async Task An_error_keeps_the_earlier_writes_and_messages_and_a_refusal_keeps_none(string rest, string error, string value)
     {
@@ -191,6 +195,75 @@ public sealed class ScriptTests : IDisposable
         await RunAsync(list);
         await BeginAsync(Double);
         Assert.Equal(":2 :1 :1 :1 :1 :1 :1", await RunAsync(string.Join(" / ", Enumerable.Repeat(list, 6))));
+    }
+
+    [Theory]
+    [InlineData("local c = '0' repeat local p = redis.call('SCAN', c, 'MATCH', 'k*') c = p[1] drop(p[2]) until c == '0'")]
+    [InlineData("repeat local p = redis.call('SCAN', 0, 'MATCH', 'k*') drop(p[2]) until p[1] == '0'")]
+    [InlineData("drop(redis.call('KEYS', '*1')) drop(redis.call('KEYS', 'k*'))")]
+    public async Task A_loop_lists_and_deletes_keys(string loop)
+    {
+        const string Drop = "local n = 0 local function drop(keys) for _, k in ipairs(keys) do redis.call('DEL', k) n = n + 1 end end";
+        await RunAsync("MSET other 1 " + string.Join(' ', Enumerable.Range(0, 200).Select(i => $"k{i} 1")));
+        Assert.Equal(":200 *1 other", await RunAsync(Eval($"{Drop} {loop} return n") + " / KEYS *"));
+    }
+
+    /// <summary>Without a lease each read waits at the group. The listing makes the first run a long one.</summary>
+    [Theory]
+    [InlineData("a ~= b", "^2 1$")]
+    [InlineData("true", "^-OOM .* .-1$")]
+    public async Task A_limit_is_reported_only_after_consistent_reads(string condition, string expected)
+    {
+        await RunAsync("MSET a 1 b 1");
+        Executor.HasLease = false;
+        await BeginAsync(Eval("redis.call('DBSIZE') redis.call('INCR', 'runs') local a, b = redis.call('GET', 'a'), redis.call('GET', 'b') "
+            + $"if {condition} then string.rep('x', 1e8) end return a"));
+        for (var i = 0; i < 2; i++)
+        {
+            Executor.TurnLast();
+            await UntilAsync(() => Executor.Waiting == 1);
+        }
+
+        _fixture.Connect().Send("MSET a 2 b 2\r\n");
+        Executor.TurnLast();
+        Assert.Matches(expected, await RunAsync("GET runs"));
+    }
+
+    [Fact]
+    public async Task The_time_of_a_short_run_counts_against_the_quota()
+    {
+        var token = await TurnAsync(_fixture.CreateTenantAsync("orders", new TenantSettings { MaxOperationsPerSecond = 50 }));
+        var replies = await RunAsync($"AUTH orders {token}");
+        for (var i = 0; i < 40; i++)
+            replies += await RunAsync(Eval("local n = 0 for i = 1, 500000 do n = n + i end"));
+        Assert.Contains("-QUOTA", replies, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task No_script_of_a_vanished_client_runs_behind_a_dropped_one()
+    {
+        var script = Eval("redis.call('SET', ARGV[1], 1) return string.rep('x', ARGV[2])", "1 k");
+        await RunAsync($"{script} warm 0 / SETRANGE large 200000 x");
+        // This unread reply takes the tenant's memory.
+        _fixture.Connect().Write("GET large\r\n"u8);
+        await TurnUntilAsync(() => _fixture.Server.Context.Memory.Replies.Used > 0 && Executor.Waiting == 0);
+        await BeginAsync(Double);
+        var gone = _fixture.Connect();
+        gone.Send($"{script} first 200000\r\n");
+        _fixture.Connect().Send(Double + "\r\n");
+        gone.Send($"{script} second 0\r\n");
+        gone.Reset();
+        await TurnUntilAsync(() => gone.IsClosed);
+        Assert.Equal(":2 :0", await RunAsync("EXISTS first second"));
+    }
+
+    [Fact]
+    public async Task A_script_keeps_its_dates_while_the_log_time_catches_up()
+    {
+        (Executor.WallLead, Executor.HasLease) = (5_000, false);
+        await BeginAsync(Eval("redis.call('DBSIZE') return redis.call('XADD', 's', '*', 'f', 'v')"));
+        Executor.WallLead -= 2;
+        Assert.Equal("1700000005000-0 *1 *2 1700000005000-0 *2 f v", await RunAsync("XRANGE s - +"));
     }
 
     [Fact]

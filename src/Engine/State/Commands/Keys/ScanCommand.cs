@@ -209,7 +209,7 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
 
     /// <summary>True if the walk has not left the range at a key.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    internal bool Contains(ReadOnlySpan<byte> key) =>
+    public bool Contains(ReadOnlySpan<byte> key) =>
         IsReverse ? key.SequenceCompareTo(From) >= (Exclusive ? 1 : 0) : key.StartsWith(Prefix) && (!HasEnd || key.SequenceCompareTo(End) < 0);
 
     private bool TryListNext(CommandContext context, ReadOnlySpan<byte> key, bool exclusive, PooledBuffer next, out ListedKey listed) =>
