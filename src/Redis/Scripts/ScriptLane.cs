@@ -30,11 +30,15 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
     /// <summary>After a conflict, so many rounds of its clients reserve before their first attempt, which would probably fail otherwise.</summary>
     private const int BusyRounds = 32;
 
+    /// <summary>An attempt takes further jobs for at most so many nanoseconds after its first one.</summary>
+    private const long TurnTime = 250_000_000;
+
     // The first jobs of the queue, which the present attempt has run.
     private readonly List<ScriptJob> _running = [];
 
     // Cancels the long job that runs, until the lane or SCRIPT KILL takes it away.
     private Action? _kill;
+    private bool _isTurnOver;
 
     public string Scope => scope;
 
@@ -95,7 +99,8 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
             }
         }
 
-        service.Lanes.Complete(this, _running);
+        service.Lanes.Complete(this, _running, endsTurn: IsLong || _isTurnOver);
+        _isTurnOver = false;
         _running.Clear();
         // The lanes of other tenants go first.
         if (!service.Lanes.TryClose(this))
@@ -165,8 +170,14 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         using var host = new ScriptHost(service, attempt, assumes);
         attempt.Predictor.LikelyKeys = ListWaitingKeys();
         attempt.Predictor.ExpectsManyCalls = service.Lanes.Peek(this, 3) is not null;
+        var turnEnd = long.MaxValue;
         while (service.Lanes.Peek(this, _running.Count) is { } job)
         {
+            if (_running.Count == 1)
+                turnEnd = service.Server.Executor.Now + TurnTime;
+            _isTurnOver = service.Server.Executor.Now > turnEnd;
+            if (_isTurnOver)
+                break;
             var (isFirst, calls) = (_running.Count == 0, attempt.CallCount);
             if (!isFirst && (job.RunsAlone || _running[0].RunsAlone || _running.Count == MaxSharedJobs || attempt.IsFull))
                 break;

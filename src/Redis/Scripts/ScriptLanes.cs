@@ -71,7 +71,8 @@ internal sealed class ScriptLanes
     }
 
     /// <summary>Removes the first jobs of a lane, and returns them to their connections.</summary>
-    public void Complete(ScriptLane lane, List<ScriptJob> jobs)
+    /// <param name="endsTurn">True if the other jobs of these connections go to the end of the lane.</param>
+    public void Complete(ScriptLane lane, List<ScriptJob> jobs, bool endsTurn)
     {
         lock (_gate)
         {
@@ -82,9 +83,11 @@ internal sealed class ScriptLanes
                     (job.Client.Lane, job.Client.ShouldChangeLane) = (null, false);
             }
 
-            // Connections take turns, because each job of a pipeline may take seconds.
-            if (lane.IsLong && jobs.Count > 0)
-                MoveToEnd(jobs[0].Client, lane, lane);
+            if (endsTurn)
+            {
+                foreach (var client in jobs.Select(static job => job.Client).Distinct())
+                    MoveToEnd(client, lane, lane);
+            }
         }
 
         jobs.ForEach(static job => job.Complete());

@@ -333,6 +333,30 @@ public sealed class ScriptTests : IDisposable
     }
 
     [Fact]
+    public async Task A_slow_pipeline_of_short_scripts_lets_another_connection_pass()
+    {
+        const string Script = "local n = redis.call('HLEN', ARGV[1]) return redis.call('INCR', 'k')";
+        var keys = Enumerable.Range(0, 12).ToList();
+        await RunAsync(string.Join(" / ", keys.Select(i => $"HSET h{i} f {new string('e', 17_000)}")));
+        await BeginAsync(Eval(Script, "1 k none"));
+        var state = ScriptClient.Of(_fixture.Server.Clients.Single().Session);
+        _client.Send(string.Concat(keys.Select(i => Eval(Script.Replace("'HLEN', ARGV[1]", "'HSET', ARGV[1], 1, 1"), $"1 k h{i}") + "\r\n")));
+        await UntilAsync(() => state.Lane!.IsLong || state.Jobs == 13);
+        var other = _fixture.Connect();
+        other.Send(Eval(Script, "1 k none") + "\r\n");
+        await UntilAsync(() => state.Lane!.IsLong ? Executor.Waiting == 2 : state.Lane.Jobs.Count == 14);
+        Executor.Fault = _ =>
+        {
+            Executor.SkippedTime += 60_000_000;
+            return null;
+        };
+        var reply = await RunAsync("", other);
+        Assert.Matches("^:[0-9]+$", reply);
+        Assert.NotEqual(":14", reply);
+        await RunAsync("");
+    }
+
+    [Fact]
     public async Task Connections_take_turns_with_their_long_scripts()
     {
         var slow = Eval("for i = 1, 1001 do redis.call('PING') end return redis.call('INCR', 'k')");
