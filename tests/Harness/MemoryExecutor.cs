@@ -115,6 +115,9 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
     /// <summary>Nanoseconds that are added to <see cref="Now"/>.</summary>
     public long SkippedTime { get; set; }
 
+    /// <inheritdoc/>
+    public TimeProvider? CallerClock { get; set; }
+
     public void Submit(Operation operation)
     {
         if (operation.TryPassToRouter())

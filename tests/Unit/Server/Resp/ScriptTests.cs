@@ -3,6 +3,7 @@ using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Redis.Scripts;
 using RaftKv.Redis.Scripts.Interpreter;
@@ -335,16 +336,17 @@ public sealed class ScriptTests : IDisposable
     [Fact]
     public async Task A_slow_pipeline_of_short_scripts_lets_another_connection_pass()
     {
+        Executor.CallerClock = new StoppedClock();
         const string Script = "local n = redis.call('HLEN', ARGV[1]) return redis.call('INCR', 'k')";
         var keys = Enumerable.Range(0, 12).ToList();
         await RunAsync(string.Join(" / ", keys.Select(i => $"HSET h{i} f {new string('e', 17_000)}")));
         await BeginAsync(Eval(Script, "1 k none"));
         var state = ScriptClient.Of(_fixture.Server.Clients.Single().Session);
         _client.Send(string.Concat(keys.Select(i => Eval(Script.Replace("'HLEN', ARGV[1]", "'HSET', ARGV[1], 1, 1"), $"1 k h{i}") + "\r\n")));
-        await UntilAsync(() => state.Lane!.IsLong || state.Jobs == 13);
+        await UntilAsync(() => state.Jobs == 13);
         var other = _fixture.Connect();
         other.Send(Eval(Script, "1 k none") + "\r\n");
-        await UntilAsync(() => state.Lane!.IsLong ? Executor.Waiting == 2 : state.Lane.Jobs.Count == 14);
+        await UntilAsync(() => state.Lane!.Jobs.Count == 14);
         Executor.Fault = _ =>
         {
             Executor.SkippedTime += 60_000_000;
@@ -359,16 +361,15 @@ public sealed class ScriptTests : IDisposable
     [Fact]
     public async Task Connections_take_turns_with_their_long_scripts()
     {
+        Executor.CallerClock = new StoppedClock();
         var slow = Eval("for i = 1, 1001 do redis.call('PING') end return redis.call('INCR', 'k')");
         await RunAsync(slow);
         var session = _fixture.Server.Clients.Single().Session;
         var lanes = ScriptService.Of(session).Lanes;
         await BeginAsync(Eval("redis.call('SET', 'k', 0)"));
         var state = ScriptClient.Of(session);
-        // A stalled machine makes the first script long, and the connection then admits no further one.
-        var isStalled = state.Lane!.IsLong;
         _client.Send($"{slow}\r\n{slow}\r\n{slow}\r\n");
-        await UntilAsync(() => isStalled || state.Jobs == 4);
+        await UntilAsync(() => state.Jobs == 4);
         Executor.TurnLast();
         await UntilAsync(() => Executor.Waiting == 1);
         var other = _fixture.Connect();
@@ -500,8 +501,10 @@ public sealed class ScriptTests : IDisposable
         return string.Join(' ', replies[..^End.Length].Split("\r\n").Where(line => line is "$-1" or [not '$', ..]));
     }
 
-    private sealed class StoppedClock : TimeProvider
+    private sealed class StoppedClock : ClientClock
     {
+        public override long GetTimestamp() => 0;
+
         public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
             base.CreateTimer(callback, state, Timeout.InfiniteTimeSpan, period);
     }
