@@ -169,7 +169,6 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         _running.Clear();
         using var host = new ScriptHost(service, attempt, assumes);
         attempt.Predictor.LikelyKeys = ListWaitingKeys();
-        attempt.Predictor.ExpectsManyCalls = service.Lanes.Peek(this, 3) is not null;
         var turnEnd = long.MaxValue;
         while (service.Lanes.Peek(this, _running.Count) is { } job)
         {
@@ -181,6 +180,8 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
             var (isFirst, calls) = (_running.Count == 0, attempt.CallCount);
             if (!isFirst && (job.RunsAlone || _running[0].RunsAlone || _running.Count == MaxSharedJobs || attempt.IsFull))
                 break;
+            // A new lane begins with one job, and the others arrive while it runs.
+            attempt.Predictor.ExpectsManyCalls = service.Lanes.Peek(this, 3) is not null;
             var hasRun = false;
             try
             {

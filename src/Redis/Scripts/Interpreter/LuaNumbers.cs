@@ -17,7 +17,7 @@ internal static class LuaNumbers
     {
         if (!double.IsFinite(value))
             return (double.IsNegative(value) ? "-" : "") + (double.IsNaN(value) ? "nan" : "inf");
-        if (digits >= 14 && value != 0 && Math.Abs(value) < 1e14 && double.IsInteger(value))
+        if (digits >= 14 && (value != 0 || double.IsPositive(value)) && Math.Abs(value) < 1e14 && double.IsInteger(value))
             return ((long)value).ToString(Invariant);
         return value.ToString(digits == 14 ? "g14" : $"g{Math.Max(1, digits)}", Invariant);
     }
