@@ -15,7 +15,7 @@ public static class ScriptsCommand
         var server = new Option<FileInfo>("--server") { Description = "the program raftkv", Required = true }.AcceptExistingOnly();
         var rounds = new Option<int>("--rounds") { Description = "number of measurements of each load", DefaultValueFactory = _ => 5 };
         var seconds = new Option<double>("--seconds") { Description = "length of a measurement", DefaultValueFactory = _ => 1.5 };
-        var warmUp = new Option<double>("--warm-up") { Description = "seconds of each load on RaftKv at first", DefaultValueFactory = _ => 20 };
+        var warmUp = new Option<double>("--warm-up") { Description = "seconds of each load on RaftKv at first", DefaultValueFactory = _ => 90 };
         var only = new Option<string>("--only") { Description = "measure one load" }.AcceptOnlyFromAmong(Locks, Limiter, Bullmq);
         var json = new Option<bool>("--json") { Description = "print a line of JSON for each figure" };
         var command = new Command("scripts", "measure locks, a rate limiter and bullmq beside Redis, in turns")
