@@ -20,6 +20,9 @@ internal sealed class MemoryObjects : IObjectClient
     /// <summary>Called with the name of the method before each request. It can wait, or throw a <see cref="Refusal"/>.</summary>
     public Func<string, CancellationToken, Task>? BeforeRequest { get; set; }
 
+    /// <summary>The lengths of the parts that were sent from memory.</summary>
+    public ConcurrentQueue<long> PartsFromMemory { get; } = [];
+
     public static Exception Refusal(int status, string code) => new HttpRequestException(code, null, (HttpStatusCode)status);
 
     public async Task<(IReadOnlyList<ListedFile> Files, string? Next)> ListAsync(
@@ -55,6 +58,8 @@ internal sealed class MemoryObjects : IObjectClient
     public async Task<string> PutPartAsync(ObjectUpload upload, Stream content, CancellationToken cancellationToken)
     {
         await AdmitAsync(cancellationToken);
+        if (content is MemoryStream)
+            PartsFromMemory.Enqueue(content.Length);
         Uploads[upload.Id].Add(BytesOf(content));
         return "receipt";
     }

@@ -2,8 +2,11 @@ using System.Globalization;
 using System.Text;
 using RaftKv.AspNetCore.Metrics;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Hosting;
 using RaftKv.Hosting.Metrics;
+using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Http;
@@ -97,6 +100,19 @@ public sealed class QueueMetricsTests
     }
 
     [Fact]
+    public async Task A_pass_measures_an_idle_group_at_the_present_time()
+    {
+        using var group = new MemoryExecutor { FeatureLevel = FeatureLevel.Current, Time = 1_700_000_000_000 };
+        await new Tenant(group, new FixedRoute(new(1, 0)), CommandLimits.Default, Patience).Queue("q").EnqueueAsync("m");
+        var tenants = new TenantDirectory(new IdleExecutor(group, group.Time + 600_500), () => null, new(), Patience);
+        var queues = new QueueMetrics(tenants.Parts, _ => true, new ManualClock(), default);
+        using var metrics = new NodeMetrics("n1");
+        queues.AddTo(metrics);
+        await queues.RefreshAsync();
+        Assert.Equal(["default q 600"], Read(metrics, Age));
+    }
+
+    [Fact]
     public void Long_names_with_the_same_beginning_share_a_series()
     {
         var (series, name) = (new QueueSeries((a, b) => a + b), new string('q', 99) + "\U0001F600");
@@ -123,5 +139,13 @@ public sealed class QueueMetricsTests
         return [.. Encoding.UTF8.GetString(collector.Report()).Split('\n').Where(line => line.StartsWith(name + "{", StringComparison.Ordinal))
             .Select(line => line.Split('"', ' '))
             .Select(parts => $"{parts[1]} {parts[3]} {long.Parse(parts[^1], CultureInfo.InvariantCulture) / unit}")];
+    }
+
+    /// <summary>A node whose time has gone on since the last log entry.</summary>
+    private sealed class IdleExecutor(IOperationExecutor inner, long now) : RelayExecutor(inner), IOperationExecutor
+    {
+        GroupTime IOperationExecutor.TimeOf(uint group) => new(now, 0);
+
+        protected override Task<Operation> RelayAsync(Operation operation, long timeout) => SendCopyAsync(operation, timeout);
     }
 }

@@ -99,6 +99,15 @@ public sealed class ImportTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_complete_import_leaves_no_mark_in_another_database()
+    {
+        await Node.ImportAsync(["""{"kind":"queue","database":3,"key":"{q}","value":1}"""]);
+        // A mark would keep this key out.
+        var probe = await Node.ImportAsync(["""{"database":3,"key":"~import/{q}:due","value":1}"""]);
+        Assert.Equal((1, 0), (probe.Stored, probe.Kept));
+    }
+
+    [Fact]
     public async Task A_wrong_line_is_named_and_the_lines_before_it_are_stored()
     {
         foreach (var (line, reason) in new[]

@@ -19,6 +19,9 @@ internal sealed class ArchivingNodes(SteppedTime clock, BackupPlaces places, str
 
     public bool HasLeader { get; set; } = true;
 
+    /// <summary>Runs at each election and each report.</summary>
+    public Action? BeforeUpdate { get; set; }
+
     public ArchiveOptions Options { get; set; } = new(location, TimeSpan.FromMinutes(1), TimeSpan.FromDays(7));
 
     public BackupsRecord Known { get; private set; } = new([]);
@@ -33,6 +36,7 @@ internal sealed class ArchivingNodes(SteppedTime clock, BackupPlaces places, str
 
     public async Task<bool> TryUpdateAsync(Func<BackupsRecord, Task<BackupsRecord>> change, CancellationToken cancellationToken)
     {
+        BeforeUpdate?.Invoke();
         if (HasLeader)
             Known = BackupsRecord.Read((await change(Known)).Write());
         return HasLeader;

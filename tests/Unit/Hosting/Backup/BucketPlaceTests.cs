@@ -48,6 +48,32 @@ public sealed class BucketPlaceTests
     }
 
     [Fact]
+    public async Task Only_the_short_parts_of_an_upload_wait_in_memory()
+    {
+        await CreateAsync(_place, new byte[50_000]);
+        Assert.Equal([1_000L, 1_000L, 1_000L], _objects.PartsFromMemory);
+    }
+
+    [Fact]
+    public async Task All_increments_of_a_long_chain_share_the_memory_of_one_range()
+    {
+        var nodes = new ArchivingNodes(_clock, new(new PhysicalFileSystem(), _objects.Store), _place.Location);
+        var (keeper, value) = (nodes.Start("n1"), new byte[200_000]);
+        new Random(1).NextBytes(value);
+        for (var i = 0; i < 2 * BackupChain.ParallelOpens; i++)
+        {
+            await nodes.RunAsync(1, keeper);
+            nodes.Cuts.Put(0, [2], value);
+        }
+
+        var directory = await BackupDirectory.OpenAsync(_place, default);
+        Assert.Equal(2 * BackupChain.ParallelOpens, directory.Moments[^1].Chain.Count);
+        using var chain = await directory.OpenAsync(directory.Moments[^1], null, default);
+        await chain.CopyToAsync(Stream.Null, [], null, default);
+        Assert.InRange(_memory.BytesOf(MemoryPart.Backups), 1, 4 << 20);
+    }
+
+    [Fact]
     public async Task An_upload_that_fails_at_any_request_leaves_nothing()
     {
         // The beginning, four parts, and the completion.

@@ -33,6 +33,17 @@ public sealed class QueueExportTests : IDisposable
         Assert.Equal(["queue only", "queue a", "queue posted", "queue b"], await ExportAsync());
     }
 
+    [Theory]
+    [InlineData(5_000)]
+    [InlineData(-5_000)]
+    public void The_dates_of_a_moved_queue_follow_the_shift_of_its_clock(long shift)
+    {
+        using var spool = new ElementSpool();
+        var queue = new QueueInBackup(spool) { Header = new(1, QueueClock.ExpiryOf(default).Time + shift, ValueKind.Queue) };
+        queue.Add(QueueNames.Of(new byte[9], QueueNames.Log, 0), new LoggedMessage { AddedAt = 60_000 }.Encode(_scratch));
+        Assert.Equal(60_300 + shift, Assert.Single(queue.ReadMessages(lead: 300)).State.AddedAt);
+    }
+
     [Fact]
     public async Task A_queue_of_level_3_has_messages_and_a_hash_without_a_queue_stays_a_hash()
     {

@@ -105,6 +105,33 @@ public sealed class SharedArchiveTests
     }
 
     [Fact]
+    public async Task Elections_between_two_backups_do_not_postpone_the_second()
+    {
+        using var stop = new CancellationTokenSource();
+        var end = _nodes.Now.AddMinutes(12);
+        _nodes.Options = _nodes.Options with { Interval = TimeSpan.FromMinutes(5) };
+        _nodes.BeforeUpdate = () =>
+        {
+            if (_nodes.Now >= end)
+                stop.Cancel();
+        };
+        await _nodes.Start("n1").RunAsync(stop.Token);
+        Assert.Equal("n1:3", await _nodes.DescribeChainsAsync());
+    }
+
+    [Fact]
+    public async Task A_node_that_gets_its_setting_back_counts_as_the_writer_again()
+    {
+        await _nodes.RunAsync(1, _nodes.Start("n1"));
+        var retired = _nodes.Known.Find("n1")! with { IsRetired = true, IsWriter = false };
+        await _nodes.TryUpdateAsync(record => Task.FromResult(record.With(retired)), CancellationToken.None);
+        Assert.Single(_nodes.Status.Problems);
+        await _nodes.RunAsync(1, _nodes.Start("n1"));
+        Assert.Empty(_nodes.Status.Problems);
+        Assert.Equal(["n1"], _nodes.Status.Writers);
+    }
+
+    [Fact]
     public async Task Nodes_keep_their_roles_while_the_catalogue_does_not_answer()
     {
         var (n1, n2) = (_nodes.Start("n1"), _nodes.Start("n2"));

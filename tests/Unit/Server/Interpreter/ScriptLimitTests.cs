@@ -60,6 +60,15 @@ public sealed class ScriptLimitTests
     public Task Endless_recursion_ends_at_the_depth_limit(string source) =>
         AssertLimitAsync(new(), source, "-ERR Script exceeded its limit of nested calls");
 
+    [Theory]
+    [InlineData(10, ":1")]
+    [InlineData(1_000_000, "-ERR Script exceeded its time limit")]
+    public async Task The_clock_is_read_more_often_once_a_script_has_built_a_long_string(int length, string reply)
+    {
+        var host = new FakeScriptHost { Tick = TimeSpan.FromMicroseconds(300) };
+        Assert.StartsWith(reply, await host.RunAsync($"local s = ('x'):rep({length}) for i = 1, 2000 do end return 1"), StringComparison.Ordinal);
+    }
+
     [Fact]
     public Task A_refused_reservation_ends_the_run() =>
         AssertLimitAsync(new() { FreeBytes = 1 << 20 }, "pcall(string.rep, 'x', 1e6)", "-OOM Script needs more memory");

@@ -396,6 +396,47 @@ public sealed class ScriptTests : IDisposable
     }
 
     [Fact]
+    public async Task An_unknown_outcome_of_a_shared_commit_is_reported()
+    {
+        await BeginAsync(Double);
+        var (other, commits) = (_fixture.Connect(), 0);
+        other.Send($"{Double}\r\n{Double}\r\n");
+        Executor.Fault = operation => operation.Kind == OperationKind.Write && ++commits == 2 ? (OperationStatus.OutcomeUnknown, "lost") : null;
+        Assert.StartsWith("-UNKNOWN", await RunAsync("", other), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_transaction_that_waits_behind_another_script_checks_its_watched_keys()
+    {
+        var (other, watcher) = (_fixture.Connect(), _fixture.Connect());
+        await RunAsync("WATCH w / SET w 1", watcher);
+        await BeginAsync(Double);
+        other.Send(Double + "\r\n");
+        Assert.Equal("+OK +QUEUED *-1", await RunAsync($"MULTI / {Double} / EXEC", watcher));
+        Assert.Equal(":4 4", await RunAsync("GET k", other));
+    }
+
+    [Fact]
+    public async Task A_script_that_arrives_during_another_one_gets_its_whole_time_to_live()
+    {
+        var script = Eval("redis.call('SET', 'j', 1, 'PX', 100) return redis.call('PEXPIRETIME', 'j')", "1 k");
+        await RunAsync($"{Double} / {script} / DEL j");
+        // Without a lease, the first script waits for its read.
+        Executor.HasLease = false;
+        await BeginAsync(Double);
+        Executor.Time += 70;
+        Assert.Equal($":{Executor.Time + 100} :100", await RunAsync($"{script} / PTTL j", _fixture.Connect()));
+    }
+
+    [Fact]
+    public async Task A_long_run_gets_only_the_memory_that_the_node_has_free()
+    {
+        var script = Eval("redis.call('INCR', 'k') return #string.rep('x', 5e6)");
+        _fixture.Server.Context.Memory.AttachTo(new(static () => 8 << 20, shards: 1));
+        Assert.Matches("^-OOM Script needs more memory .* :0$", await RunAsync($"{script} / EXISTS k"));
+    }
+
+    [Fact]
     public async Task A_transaction_runs_scripts_between_its_commands_unless_a_watched_key_has_changed()
     {
         Assert.EndsWith("*5 +OK :6 +PONG -NOSCRIPT No matching script. Please use EVAL. :7",
