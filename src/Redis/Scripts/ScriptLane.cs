@@ -52,6 +52,9 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
     /// <summary>The queue. Only <see cref="ScriptLanes"/> uses it.</summary>
     public List<ScriptJob> Jobs { get; } = [];
 
+    /// <summary>True once the lane has looked at its queue. Only <see cref="ScriptLanes"/> uses it.</summary>
+    public bool HasBegun { get; set; }
+
     public void Execute() => _ = RunAsync();
 
     /// <summary>Ends the long job that runs, without any effect. False if none runs.</summary>

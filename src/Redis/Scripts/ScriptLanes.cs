@@ -13,6 +13,9 @@ internal sealed class ScriptLanes
     /// <summary>This limits the scripts that a tenant runs at once. Partitions share no lanes, because one may have no leader.</summary>
     private const int LanesPerPartition = 4;
 
+    /// <summary>A lane that waits for its first thread takes so many jobs before another lane is opened.</summary>
+    private const int JoiningJobs = 16;
+
     private const int KeysPerJob = 16, KeysPerTenant = 4096;
 
     private readonly Lock _gate = new();
@@ -53,7 +56,10 @@ internal sealed class ScriptLanes
     public ScriptJob? Peek(ScriptLane lane, int index)
     {
         lock (_gate)
+        {
+            lane.HasBegun = true;
             return index < lane.Jobs.Count ? lane.Jobs[index] : null;
+        }
     }
 
     /// <summary>Closes a lane, unless it has a job.</summary>
@@ -123,6 +129,9 @@ internal sealed class ScriptLanes
         var (count, shortest) = (0, (ScriptLane?)null);
         foreach (var lane in tenant.Open)
         {
+            // Jobs that arrive together share one read and one commit.
+            if (lane.Route == route && lane is { HasBegun: false, Jobs.Count: < JoiningJobs })
+                return lane;
             if (lane.Route == route && (count++ == 0 || lane.Jobs.Count < shortest!.Jobs.Count))
                 shortest = lane;
         }
