@@ -41,6 +41,8 @@ public sealed class HealthCheckTests
         services.AddHealthChecks().AddRaftKv().AddRaftKvReplicas();
         await using var provider = services.BuildServiceProvider();
         var health = provider.GetRequiredService<HealthCheckService>();
+        // The founding needs all three nodes.
+        await Task.WhenAll(cluster.Nodes.Select(node => node!.FirstReady));
         await cluster.StopAsync(2);
         await NodeWaits.UntilAsync(async () => (await health.CheckHealthAsync()).Entries is var checks
             && checks["raftkv"].Status == HealthStatus.Healthy

@@ -32,6 +32,9 @@ public sealed class ShopRecoveryTests(ITestOutputHelper output)
             await checks.OpenShopAsync();
             await cluster.OperateAsync(HttpMethod.Put, $"tenants/{Neighbour}");
             var formerId = await ReadIdAsync(cluster, cluster.Tenant);
+            // The instances that race to create the shop can skip numbers. These tenants take them in the restore.
+            for (var id = 1; id < formerId; id++)
+                await cluster.OperateAsync(HttpMethod.Put, $"tenants/filler-{id}");
             var workers = await cluster.AddWorkersAsync(2);
             foreach (var worker in workers)
                 await cluster.UntilAsync($"{worker.Name} accepts an order", () => customers.OrderAsync(worker));
