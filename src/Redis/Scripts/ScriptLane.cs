@@ -12,7 +12,7 @@ namespace RaftKv.Redis.Scripts;
 /// Runs waiting jobs one after the other on the thread pool, and commits them together. A round repeats that until a commit has ended its
 /// jobs. The lane closes when it has no job.
 /// </summary>
-/// <remarks>Invariant: a job runs again only if its commit is known to have had no effect (ScriptSimulationTests).</remarks>
+/// <remarks>Invariant: a job runs again only if its commit is known to have had no effect (ScriptTests).</remarks>
 /// <param name="route">The partition for which the lane was opened; null for a tenant's lane of long jobs.</param>
 internal sealed class ScriptLane(ScriptService service, string scope, PartitionRoute? route, long number) : IThreadPoolWorkItem
 {

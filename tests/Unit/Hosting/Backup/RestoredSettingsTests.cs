@@ -47,7 +47,7 @@ public sealed class RestoredSettingsTests
         Assert.Equal([Limited(20).Write(), Limited(30).Write(), Limited(40).Write()], Plan("shop", "copy").Select(t => t.Record.Write()));
         var plan = Plan("shop", "default");
         Assert.All(plan, t => Assert.True(t.Record is
-            { MaxBytes: 0, MaxKeys: 0, MaxElements: 0, MaxValueBytes: 0, MaxOperationsPerSecond: 5, MaxConnections: 6, Weight: 7 }));
+        { MaxBytes: 0, MaxKeys: 0, MaxElements: 0, MaxValueBytes: 0, MaxOperationsPerSecond: 5, MaxConnections: 6, Weight: 7 }));
         Assert.Equal(
             [(1, 0, true), (2, 4, false), (2, 4, false)], plan.Select(t => (t.Record.Partitions.Count, t.Record.TargetPartitionCount, t.IsDefault)));
         Assert.Equal([false, true], Plan("default").Select(t => t.HasSettings));
@@ -211,7 +211,13 @@ public sealed class RestoredSettingsTests
 
     private static TenantRecord Limited(uint id) => Record(id, 2) with
     {
-        MaxBytes = 10, MaxKeys = 20, MaxElements = 30, MaxValueBytes = 40, MaxOperationsPerSecond = 5, MaxConnections = 6, Weight = 7,
+        MaxBytes = 10,
+        MaxKeys = 20,
+        MaxElements = 30,
+        MaxValueBytes = 40,
+        MaxOperationsPerSecond = 5,
+        MaxConnections = 6,
+        Weight = 7,
         TargetPartitionCount = 4,
     };
 
