@@ -46,7 +46,7 @@ public sealed class ObjectServer : IAsyncDisposable
 
     /// <summary>True if tests should skip. The gate requires the stores, so a failed installation fails their tests.</summary>
     public static bool IsMissing(string scheme) => FindProgram(scheme) is null
-        && Environment.GetEnvironmentVariable("RAFTKV_REQUIRED_STORES")?.Contains(scheme, StringComparison.Ordinal) != true;
+        && Environment.GetEnvironmentVariable("REQUIRED_OBJECT_STORES")?.Contains(scheme, StringComparison.Ordinal) != true;
 
     /// <summary>Returns a store for a port of the loopback address. It repeats no request.</summary>
     public static BackupStore Connect(string scheme, int port, string secret = Secret) =>
