@@ -56,7 +56,7 @@ internal static class NodeWaits
     public static Task AwaitReplicasAsync(IReadOnlyList<RaftKvNode?> founders, int count)
     {
         var nodes = founders.Select((_, i) => new PlacementNode((ulong)i + 1, IsDraining: false, IsConnected: true)).ToList();
-        return UntilAsync(() => founders.Select(n => n!.Runtime.Groups).All(map =>
-            map.Groups.All(g => g.Replicas.Count == count && g.Former.Count == 0) && ReferenceEquals(ReplicaPlanner.Next(map, nodes), map)));
+        return UntilAsync(() => founders.Select(n => n!.Runtime.Groups).All(map => map.ReplicationFactor != 0
+            && map.Groups.All(g => g.Replicas.Count == count && g.Former.Count == 0) && ReferenceEquals(ReplicaPlanner.Next(map, nodes), map)));
     }
 }
