@@ -81,7 +81,7 @@ public sealed class ScratchState : IDisposable
         _history.Dispose();
     }
 
-    /// <summary>The state below the staged records.</summary>
+    /// <summary>The read-only state below the staged records. The staging never ends, so no write, entry or snapshot reaches it.</summary>
     private sealed class EmptyState : IGroupState
     {
         public uint Group => 0;
