@@ -4,6 +4,7 @@ using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
+using RaftKv.Redis.Execution;
 
 namespace RaftKv.Redis.Scripts;
 
@@ -33,6 +34,9 @@ internal sealed class ScriptCall(ScriptJob job, byte[] command, int database, Re
     public bool IsUnpredictable =>
         FollowsWrite && (CommandEnvelope.Kind(Command) == CommandKind.KeyAt || (TryReadScan(out var scan) && !scan.NamesOnly));
 
+    /// <summary>True if the script or a later step of its command may use the key's expiry time.</summary>
+    public bool ShowsExpiry { get; init; }
+
     /// <summary>True if the script sees the key's expiry time as a date, as with PEXPIRETIME.</summary>
     public bool ShowsDate { get; init; }
 
@@ -41,15 +45,19 @@ internal sealed class ScriptCall(ScriptJob job, byte[] command, int database, Re
     /// <summary>True if the script has not seen the result, and only relies on it being no error.</summary>
     public bool IsAssumed => Prediction.Digest == 0;
 
+    /// <summary>The earlier read that this one repeats without a write between them; null if there is none.</summary>
+    public ScriptCall? Original { get; set; }
+
+    /// <summary>The latest batch that has this call or a repetition of it.</summary>
+    public ScriptBatch? CheckedBy { get; set; }
+
+    /// <summary>False if a key is in another partition or database than the given ones.</summary>
+    public bool TryAddKeys(ref RequestKeys keys) => address.Router == keys.Router
+        && (address.HaveSingleHash ? keys.TryAdd(address.Hash!.Value) : HasKeys ? CommandSink.TryAddKeys(Command, ref keys) : keys.TryAddAll());
+
     public bool TryReadScan(out ScanCommand scan)
     {
         scan = default;
         return CommandEnvelope.Kind(Command) == CommandKind.Scan && ScanCommand.TryRead(Command.AsSpan(CommandEnvelope.Size), out scan);
     }
 }
-
-/// <summary>The outcome of a commit. The default value is a success.</summary>
-/// <param name="IsRefused">True if the error had no effect, and may concern only one of the jobs.</param>
-/// <param name="Mispredicted">A call that had another result than its script has seen. The commit had no effect.</param>
-internal readonly record struct CommitOutcome(
-    string? Error = null, bool IsRefused = false, ScriptCall? Mispredicted = null, bool HasWatchFailed = false);

@@ -9,7 +9,10 @@ namespace RaftKv.Redis.Scripts;
 /// <summary>The keys of an attempt, each with the earlier writes on which a command for it depends.</summary>
 internal sealed class ScriptKeys
 {
+    public const int NoJob = -1;
+
     private readonly Dictionary<byte[], Key>?[] _databases = new Dictionary<byte[], Key>?[TenantDatabase.Count];
+    private int _job, _overwrittenJob = NoJob;
 
     public Key GetOrAdd(int database, ReadOnlySpan<byte> name)
     {
@@ -29,11 +32,20 @@ internal sealed class ScriptKeys
         {
             var key = GetOrAdd(call.Database, name);
             key.IsRead |= isSeen;
-            key.IsWritten |= call.IsWrite;
+            if (call.IsWrite && key.LastWriter != _job)
+                (_overwrittenJob, key.LastWriter) = (Math.Max(_overwrittenJob, key.LastWriter), _job);
             set = set is null || set == key.Set ? key.Set : set.Keys.Count < key.Set.Keys.Count ? key.Set.Absorb(set) : set.Absorb(key.Set);
         }
 
         return set ?? CollectListedWrites(call);
+    }
+
+    /// <summary>Returns the place of the latest earlier job that has written a key which the ending job writes, or <see cref="NoJob"/>.</summary>
+    public int EndJob()
+    {
+        var overwritten = _overwrittenJob;
+        (_job, _overwrittenJob) = (_job + 1, NoJob);
+        return overwritten;
     }
 
     public TransactionFootprint FindFootprint(int database)
@@ -76,7 +88,10 @@ internal sealed class ScriptKeys
 
         public bool IsRead { get; set; }
 
-        public bool IsWritten { get; set; }
+        /// <summary>The place of the latest job that has written the key.</summary>
+        public int LastWriter { get; set; } = NoJob;
+
+        public bool IsWritten => LastWriter != NoJob;
     }
 
     /// <summary>Keys that commands have used together, such as the two lists of an LMOVE.</summary>
@@ -87,7 +102,7 @@ internal sealed class ScriptKeys
         public List<ScriptCall> Writes { get; } = [];
 
         /// <summary>A few reads since the last write, with their short results.</summary>
-        public List<(byte[] Command, byte[] Result)>? Reads { get; set; }
+        public List<(ScriptCall Call, byte[] Result)>? Reads { get; set; }
 
         /// <summary>The writes that the copies do not show yet.</summary>
         public List<ScriptCall> Unapplied { get; } = [];

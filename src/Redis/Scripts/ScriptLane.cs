@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Buffers;
@@ -16,7 +17,7 @@ namespace RaftKv.Redis.Scripts;
 /// <param name="route">The partition for which the lane was opened; null for a tenant's lane of long jobs.</param>
 internal sealed class ScriptLane(ScriptService service, string scope, PartitionRoute? route, long number) : IThreadPoolWorkItem
 {
-    private const int MaxSharedJobs = 128;
+    private const int MinSharedJobs = 8, MaxSharedJobs = 128;
 
     /// <summary>After so many conflicts, predictions no longer trust the local replica, and a listing is taken to be unpredictable.</summary>
     private const int ManyConflicts = 3;
@@ -39,6 +40,9 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
     // Cancels the long job that runs, until the lane or SCRIPT KILL takes it away.
     private Action? _kill;
     private bool _isTurnOver;
+
+    // The jobs behind a break of the chain have run in vain. So this limit falls with a break, and doubles with a whole commit.
+    private int _sharedJobs = MaxSharedJobs;
 
     public string Scope => scope;
 
@@ -144,10 +148,10 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
                     continue;
                 }
 
-                var outcome = await attempt.CommitAsync(first.Watched).ConfigureAwait(false);
-                if (outcome.Mispredicted is not { } call)
+                var batches = await attempt.CommitAsync().ConfigureAwait(false);
+                if (batches[0].Outcome.Mispredicted is not { } call)
                 {
-                    End(first, outcome);
+                    End(first, batches);
                     return;
                 }
 
@@ -156,8 +160,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
                 if (conflicts >= MaxSharedConflicts)
                     call.Job.RequireLongRun();
                 assumes &= !call.IsAssumed;
-                if (!call.IsAssumed)
-                    _running.ForEach(static job => job.Client.BusyRounds = job.HasWritten ? BusyRounds : 0);
+                ExpectConflicts(call);
                 // A client that may only read must not hold up the writers for seconds.
                 footprint = first is { IsLong: true, Session.Grant.Role: TokenRole.ReadOnly } ? null : attempt.Keys.FindFootprint(first.Database);
             }
@@ -180,8 +183,8 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
             _isTurnOver = service.Server.Executor.Now > turnEnd;
             if (_isTurnOver)
                 break;
-            var (isFirst, calls) = (_running.Count == 0, attempt.CallCount);
-            if (!isFirst && (job.RunsAlone || _running[0].RunsAlone || _running.Count == MaxSharedJobs || attempt.IsFull))
+            var isFirst = _running.Count == 0;
+            if (!isFirst && (job.RunsAlone || _running[0].RunsAlone || _running.Count == _sharedJobs || attempt.IsFull))
                 break;
             // A new lane begins with one job, and the others arrive while it runs.
             attempt.Predictor.ExpectsManyCalls = service.Lanes.Peek(this, 3) is not null;
@@ -195,7 +198,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
                         await RunLongAsync(host, job).ConfigureAwait(false);
                     else
                         await host.RunAsync(job, CancellationToken.None).ConfigureAwait(false);
-                    hasRun = job.TryReserveReply();
+                    hasRun = job.TryReserveReply() && attempt.TryEndJob();
                 }
             }
             catch (Exception) when (!isFirst)
@@ -206,7 +209,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
             if (!hasRun && !isFirst)
             {
                 job.Reset();
-                attempt.KeepCalls(calls);
+                _isTurnOver = true;
                 break;
             }
 
@@ -243,28 +246,49 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         await run.ConfigureAwait(false);
     }
 
-    private void End(ScriptJob first, CommitOutcome outcome)
+    /// <summary>Ends the jobs up to the first batch that must run again. No batch behind that one has had an effect.</summary>
+    private void End(ScriptJob first, List<ScriptBatch> batches)
     {
-        if (outcome.HasWatchFailed)
+        var deadline = service.Server.Executor.Now + service.Server.RequestTimeoutNanoseconds;
+        var busyRounds = Math.Max(0, first.Client.BusyRounds - 1);
+        foreach (var batch in batches)
         {
-            first.ReplaceReply().NullArray();
+            var outcome = batch.Outcome;
+            if (outcome.IsDeferred || outcome.Mispredicted is not null || (outcome.IsRefused && _running.Count > 1))
+            {
+                KeepWaiting(batch.FirstJob, outcome);
+                return;
+            }
+
+            foreach (var job in CollectionsMarshal.AsSpan(_running).Slice(batch.FirstJob, batch.JobCount))
+            {
+                if (outcome.HasWatchFailed)
+                    job.ReplaceReply().NullArray();
+                else if (outcome.Error is { } error)
+                    job.ReplaceReply().Error(error);
+                else
+                    (job.Client.Deadline, job.Client.BusyRounds) = (deadline, Math.Min(job.Client.BusyRounds, busyRounds));
+            }
         }
-        else if (outcome.Error is null)
-        {
-            var deadline = service.Server.Executor.Now + service.Server.RequestTimeoutNanoseconds;
-            var busyRounds = Math.Max(0, first.Client.BusyRounds - 1);
-            foreach (var job in _running)
-                (job.Client.Deadline, job.Client.BusyRounds) = (deadline, Math.Min(job.Client.BusyRounds, busyRounds));
-        }
-        else if (outcome.IsRefused && _running.Count > 1)
-        {
-            _running.ForEach(job => job.SharedRefusal = outcome.Error);
-            _running.Clear();
-        }
-        else
-        {
-            Fail(first, outcome.Error);
-        }
+
+        _sharedJobs = Math.Min(2 * _sharedJobs, MaxSharedJobs);
+    }
+
+    /// <summary>Leaves the jobs from a place on to the next round.</summary>
+    private void KeepWaiting(int from, CommitOutcome outcome)
+    {
+        if (outcome.Mispredicted is { } call)
+            ExpectConflicts(call);
+        for (var i = from; i < _running.Count && outcome.IsRefused; i++)
+            _running[i].SharedRefusal = outcome.Error;
+        _running.RemoveRange(from, _running.Count - from);
+        (_sharedJobs, _isTurnOver) = (Math.Clamp(2 * from, MinSharedJobs, MaxSharedJobs), true);
+    }
+
+    private void ExpectConflicts(ScriptCall mispredicted)
+    {
+        if (!mispredicted.IsAssumed)
+            _running.ForEach(static job => job.Client.BusyRounds = job.HasWritten ? BusyRounds : 0);
     }
 
     private void Fail(ScriptJob first, string error)

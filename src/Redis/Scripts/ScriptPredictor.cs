@@ -57,13 +57,14 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
             _currentGroups.Clear();
     }
 
-    /// <summary>Sets <see cref="Result"/> if the attempt has made the same read since its last write to these keys.</summary>
+    /// <summary>Like <see cref="PredictAsync"/>, if the attempt has made the same read since its last write to these keys.</summary>
     public bool TryRepeat(ScriptCall call, ScriptKeys.KeySet set)
     {
-        foreach (var (command, result) in CollectionsMarshal.AsSpan(set.Reads))
+        foreach (var (earlier, result) in CollectionsMarshal.AsSpan(set.Reads))
         {
-            if (!command.AsSpan().SequenceEqual(call.Command))
+            if (earlier.ShowsExpiry != call.ShowsExpiry || !earlier.Command.AsSpan().SequenceEqual(call.Command))
                 continue;
+            (call.Original, call.Prediction) = (earlier, earlier.Prediction);
             _result.Clear();
             _result.Write(result);
             return true;
@@ -109,7 +110,7 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
 
         call.Prediction = Prediction.Read(_result.Span[^Prediction.Size..]);
         if (ExpectsManyCalls && !call.IsWrite && _result.Length <= MaxKeptResultBytes && (set.Reads ??= []).Count < MaxKeptReads)
-            set.Reads.Add((call.Command, _result.Span.ToArray()));
+            set.Reads.Add((call, _result.Span.ToArray()));
     }
 
     public void Dispose()

@@ -67,6 +67,28 @@ public sealed class KeyReservationTests : IDisposable
     }
 
     [Fact]
+    public void A_chain_passes_its_reservation_and_only_its_last_batch_ends_it()
+    {
+        Reserve(1, "a", "a");
+        var (write, chain) = (Run(_node.Write("a", "plain")), new OperationChain());
+        Assert.Equal((true, false), (HasEnded(Commit(EndReservationCommand.None, "a", chain.Begin())), HasEnded(write)));
+        Assert.Equal((true, true), (HasEnded(Commit(1, "a", chain.Append(0, isRead: false))), HasEnded(write)));
+    }
+
+    [Fact]
+    public void A_commit_stays_behind_its_waiting_predecessor()
+    {
+        Reserve(1, "a", "a");
+        Reserve(2, "b", "b");
+        var (first, chain) = (_node.Write("b", "1"), new OperationChain());
+        first.Place = chain.Begin();
+        var second = Commit(1, "a", chain.Append(0, isRead: false));
+        Assert.Equal(OperationStatus.Pending, second.Status);
+        Commit(2, "b");
+        Assert.True(HasEnded(first) && HasEnded(second));
+    }
+
+    [Fact]
     public void A_write_of_the_whole_partition_stays_behind_a_waiting_write()
     {
         Reserve(1, "a", "a");
@@ -167,7 +189,14 @@ public sealed class KeyReservationTests : IDisposable
 
     private Operation Reserve(ulong id, string reads, string writes, uint age = 0) => Run(_node.Query(Encode(id, reads, writes, age)));
 
-    private Operation Commit(ulong id, string key) => Run(_node.Ask(into =>
+    private Operation Commit(ulong id, string key, ChainPlace place = default)
+    {
+        var commit = _node.Ask(into => EncodeCommit(into, id, key));
+        commit.Place = place;
+        return Run(commit);
+    }
+
+    private static void EncodeCommit(PooledBuffer into, ulong id, string key)
     {
         using PooledBuffer put = new(), end = new();
         PutCommand.Encode(put, Bytes(key).Span, "committed"u8);
@@ -175,7 +204,7 @@ public sealed class KeyReservationTests : IDisposable
         var batch = new BatchBuilder(into, allOrNothing: true);
         batch.Add(put.Span);
         batch.Add(end.Span);
-    }));
+    }
 
     private Operation Run(Operation operation)
     {

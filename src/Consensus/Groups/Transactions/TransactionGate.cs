@@ -86,6 +86,9 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     // partition queues behind them.
     private readonly Dictionary<uint, long> _delayedPartitions = [];
 
+    // The identities of those writes. A write that passed its predecessor in a chain would be cancelled, and could end their reservation.
+    private readonly HashSet<(ulong Session, ulong Sequence)> _delayedRequests = [];
+
     /// <summary>
     /// True if a transaction has ended or a request has stopped waiting since <see cref="ResetWaiting"/>. The waiting
     /// requests are then checked again.
@@ -129,7 +132,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
             return GateDecision.Propose;
         if (HasReservations)
         {
-            isHeld |= Reservations.MustWait(command, since, out var passesAfter);
+            isHeld |= Reservations.MustWait(command, since, out var passesAfter) || FollowsDelayedRequest(command);
             // The commit passes only requests that may be waiting for its reservation. Overlapping commits would starve the older ones.
             if (passesAfter is { } after && !isHeld && !IsPreparing() && !(isTransaction && IsAwaited(after)))
                 return GateDecision.Propose;
@@ -147,7 +150,11 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
             return GateDecision.Propose;
         Sometimes.Reached(Sometimes.RequestHeld);
         if (HasReservations)
+        {
             Reserve(_delayedPartitions, _scope.BatchPartitions.Count > 0 ? _scope.BatchPartitions : [CommandEnvelope.Partition(command)], since);
+            _delayedRequests.Add((CommandEnvelope.Session(command), CommandEnvelope.Sequence(command)));
+        }
+
         // A single key is free for a moment after each transaction. Several keys might never be free at the same time,
         // so they are reserved.
         if (isTransaction || _scope.Keys.Count + _scope.SharedKeys.Count > 1)
@@ -327,6 +334,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
         _waitingWriteKeys.Clear();
         _waitingWritePartitions.Clear();
         _delayedPartitions.Clear();
+        _delayedRequests.Clear();
     }
 
     /// <summary>Returns the hash under which the gate notes that a command only tests a key.</summary>
@@ -393,6 +401,9 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
 
     private bool IsKeyReserved(long since) =>
         _reservedKeys.Count > 0 && HasConflict(key => _reservedKeys.TryGetValue(key, out var first) && first <= since);
+
+    private bool FollowsDelayedRequest(ReadOnlySpan<byte> command) => CommandLink.Of(command) is { Distance: > 0 } link
+        && _delayedRequests.Contains((CommandEnvelope.Session(command), CommandEnvelope.Sequence(command) - link.Distance));
 
     private bool IsOutcomeQuery(ReadOnlySpan<byte> command) =>
         CommandEnvelope.Kind(command) == CommandKind.ResolveOutcome

@@ -5,6 +5,7 @@ namespace RaftKv.Engine.State.Encoding;
 /// <summary>
 /// Makes a command depend on an earlier request of its session, its predecessor. Unless the predecessor has run, the command ends as
 /// <see cref="ResultStatus.Cancelled"/> and has no effect. So a chain of commands runs in its order and without a gap.
+/// For a batch of scripts, the predecessor must also have succeeded.
 /// </summary>
 /// <remarks>
 /// A link replaces the envelope's field acknowledged-below. Bits 0 to 23: sequence number minus acknowledged-below. Bits 24 to 39:

@@ -2,6 +2,7 @@ using System.Collections.Frozen;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Changes;
 using RaftKv.Engine.State.Commands;
+using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
@@ -537,11 +538,15 @@ public sealed partial class StateMachine : IDisposable
         var sequence = CommandEnvelope.Sequence(command);
         if (!(link.IsFirst ? CanBeUndone(kind) : kind.CanBeLinked()) || link.Distance >= sequence)
             _context.Reply.Write(ResultStatus.Malformed);
-        else if (!link.IsFirst && !session.HasRun(sequence - link.Distance))
+        else if (!link.IsFirst && !CanFollow(command, session, sequence - link.Distance))
             _context.Reply.Write(ResultStatus.Cancelled);
         else if (TrySelectPartition(command))
             ApplyIfResultFits(command, session, link.MaxResultBytes);
     }
+
+    /// <summary>A script whose batch has failed runs again, so the next script must not overtake it.</summary>
+    private static bool CanFollow(ReadOnlySpan<byte> command, Session session, ulong predecessor) =>
+        session.HasSucceeded(predecessor) || (session.HasRun(predecessor) && !ExpectedCommand.BeginsBatch(command));
 
     private static bool CanBeUndone(CommandKind kind) => kind.CanBeLinked() || kind is CommandKind.PrepareTransaction or CommandKind.GroupBatch;
 

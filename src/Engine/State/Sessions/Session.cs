@@ -86,6 +86,8 @@ internal sealed class Session(ulong number, ResultSizes resultSizes)
     public bool HasRun(ulong sequence) =>
         TryFind(sequence, out var outcome, out _) && outcome.Status is not (ResultStatus.Cancelled or ResultStatus.Moved);
 
+    public bool HasSucceeded(ulong sequence) => TryFind(sequence, out var outcome, out _) && outcome.Status == ResultStatus.Ok;
+
     /// <summary>True while the session retains a <see cref="NoRoomResult"/> of a partition.</summary>
     public bool HasStopped(uint partition) => _stops is { Count: > 0 } && _stops.ContainsKey(partition);
 

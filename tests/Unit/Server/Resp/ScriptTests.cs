@@ -14,7 +14,7 @@ namespace RaftKv.Tests.Unit.Server.Resp;
 
 /// <summary>Scripts between a connection and a group. The test applies the operations, and the time of requests stands still.</summary>
 [Trait(Tier.Name, Tier.Gate)]
-public sealed class ScriptTests : IDisposable
+public sealed partial class ScriptTests : IDisposable
 {
     private const string End = "$3\r\nend\r\n", ReturnOneSha = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db";
 
@@ -100,12 +100,17 @@ public sealed class ScriptTests : IDisposable
         await BeginAsync(Double);
         var others = Enumerable.Range(0, 20).Select(_ => _fixture.Connect()).ToList();
         others.ForEach(client => client.Send(Double + "\r\n"));
-        var (before, replies) = (Executor.Applied, new List<string>());
+        var (commits, replies) = (0, new List<string>());
+        Executor.Fault = operation =>
+        {
+            commits += operation.Place.HasPredecessor ? 0 : 1;
+            return null;
+        };
         foreach (var client in others)
             replies.Add(await RunAsync("", client));
         Assert.Equal(Enumerable.Range(2, 20).Select(i => $":{1 << i}").Order(), replies.Order());
         // Usually there are two. A run that the machine stalls is repeated alone.
-        Assert.InRange(Executor.Applied - before, 2, 15);
+        Assert.InRange(commits, 2, 15);
         var slow = Eval("for i = 1, 1001 do redis.call('INCR', 'k') end");
         Assert.Equal(":2 +OK :6 $-1 1007 +OK :2 +PONG :3",
             await RunAsync($"SET k 3 / {Double} / {slow} / GET k / SET k 1 / {Double} / PING / INCR k"));

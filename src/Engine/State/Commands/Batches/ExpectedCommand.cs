@@ -32,6 +32,11 @@ public static class ExpectedCommand
         or (>= CommandKind.ListPush and <= CommandKind.ListFind) or (>= CommandKind.SortedSetAdd and <= CommandKind.SortedSetCombine)
         or (>= CommandKind.StreamAdd and < CommandKind.StreamImport);
 
+    /// <summary>True for an encoded batch whose first command is of this kind.</summary>
+    internal static bool BeginsBatch(ReadOnlySpan<byte> command) =>
+        CommandEnvelope.Kind(command) == CommandKind.Batch && BatchCommand.TryRead(command[CommandEnvelope.Size..], out var batch)
+        && batch.Commands is var commands && BatchCommand.TryReadCommand(ref commands, out var kind, out _) && kind == CommandKind.Expected;
+
     /// <param name="find">Returns the definition of a kind.</param>
     internal static CommandDefinition Define(Func<CommandKind, CommandDefinition?> find) => new(
         CommandKind.Expected, CommandTraits.InBatch | CommandTraits.Query | CommandTraits.ChangesSeveral,

@@ -8,7 +8,7 @@ namespace RaftKv.Engine.State.Commands.Batches;
 
 /// <summary>The result that a script has seen for a command. Encoded: time (8), expiry time (8), digest (16).</summary>
 /// <param name="Time">The log time at which the script has run. Streams take their ids and idle times from it.</param>
-/// <param name="ExpireAt">The expiry time in the result; 0 if it has none.</param>
+/// <param name="ExpireAt">The expiry time in the result; 0 if it has none, and the least number if it is not compared.</param>
 /// <param name="Digest">Hash of the result without its revision and expiry time. 0 if the script has only assumed that it is no error.</param>
 public readonly record struct Prediction(long Time, long ExpireAt = 0, UInt128 Digest = default)
 {
@@ -16,6 +16,8 @@ public readonly record struct Prediction(long Time, long ExpireAt = 0, UInt128 D
 
     /// <summary>Position of the expiry time in the result of a record or a collection.</summary>
     private const int ExpiryStart = CommandResult.HeadSize + 1;
+
+    private const long AnyExpiry = long.MinValue;
 
     public static Prediction Read(ReadOnlySpan<byte> from) => new(
         BinaryPrimitives.ReadInt64LittleEndian(from), BinaryPrimitives.ReadInt64LittleEndian(from[8..]),
@@ -31,6 +33,9 @@ public readonly record struct Prediction(long Time, long ExpireAt = 0, UInt128 D
 
     /// <summary>Returns a prediction that only the same expiry time meets. No key has its remaining time, which is not positive.</summary>
     public Prediction WithExactExpiry() => this with { Time = long.MaxValue };
+
+    /// <summary>Returns a prediction that any expiry time meets.</summary>
+    public Prediction WithAnyExpiry() => this with { ExpireAt = AnyExpiry };
 
     /// <summary>Describes the result of the command that has just run. It begins at <paramref name="start"/> of the reply.</summary>
     internal static Prediction Of(CommandContext context, int start)
@@ -48,6 +53,7 @@ public readonly record struct Prediction(long Time, long ExpireAt = 0, UInt128 D
         if (Digest == 0)
             return (ResultStatus)context.Reply.Buffer.Span[start] is ResultStatus.Ok or ResultStatus.NotFound or ResultStatus.ConditionFailed;
         var actual = Of(context, start);
-        return actual.Digest == Digest && (actual.ExpireAt == ExpireAt || unchecked(actual.ExpireAt - actual.Time == ExpireAt - Time));
+        return actual.Digest == Digest
+            && (ExpireAt == AnyExpiry || actual.ExpireAt == ExpireAt || unchecked(actual.ExpireAt - actual.Time == ExpireAt - Time));
     }
 }

@@ -18,6 +18,9 @@ public readonly ref struct EndReservationCommand : ICommand<EndReservationComman
         ForClients = CommandDefinition.IsWellFormed<EndReservationCommand>,
     };
 
+    /// <summary>The id for a batch that passes the reservations, while a later batch of its chain ends the caller's one.</summary>
+    public const ulong None = 0;
+
     public ulong Id { get; private init; }
 
     public static void Encode(PooledBuffer into, ulong id)
