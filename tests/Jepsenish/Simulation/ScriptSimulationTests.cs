@@ -1,4 +1,3 @@
-using System.Globalization;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Scenarios;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
@@ -6,7 +5,7 @@ using Xunit;
 
 namespace RaftKv.Tests.Jepsenish.Simulation;
 
-/// <summary>Histories stay strictly serializable under faults when scripts compete with commands. RAFTKV_SCRIPT_SEEDS runs more seeds.</summary>
+/// <summary>Histories stay strictly serializable under faults when scripts compete with commands. <c>sim --scripts</c> runs more seeds.</summary>
 [Collection(RealProcesses.Name)]
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class ScriptSimulationTests
@@ -18,16 +17,20 @@ public sealed class ScriptSimulationTests
     [InlineData(nameof(WorkloadKinds.Expiry), false)]
     [InlineData(nameof(WorkloadKinds.Collections), false)]
     [InlineData(nameof(WorkloadKinds.Pipelines), false)]
-    public void Every_promise_holds_for_scripts(string workload, bool needsMoves)
+    public void Every_promise_holds_for_scripts(string workload, bool needsMoves) => Check(
+        SeedRun.Range(1, 100_000).Select(SimulationOptions.DrawScripts).First(options => options is { Nodes: >= 3, Faults.Count: > 0 }
+            && (options.MovesPartitions || !needsMoves) && options.Workloads.HasFlag(Enum.Parse<WorkloadKinds>(workload))));
+
+    [Theory]
+    [InlineData(213)]
+    [InlineData(483)]
+    [InlineData(601)]
+    public void Watches_see_each_of_the_scripts_that_commit_together(ulong seed) => Check(SimulationOptions.DrawScripts(seed));
+
+    private static void Check(SimulationOptions options)
     {
-        var runs = SeedRun.Range(1, 100_000)
-            .Select(seed => workload == nameof(WorkloadKinds.Pipelines) ? SimulationOptions.DrawPipelines(seed) : SimulationOptions.Draw(seed))
-            .Where(options => options is { UpgradedAt: 0, Nodes: >= 3, Faults.Count: > 0 } && (options.MovesPartitions || !needsMoves))
-            .Where(options => options.Workloads.HasFlag(Enum.Parse<WorkloadKinds>(workload)) && !options.Workloads.HasFlag(WorkloadKinds.Remote))
-            .Take(int.Parse(Environment.GetEnvironmentVariable("RAFTKV_SCRIPT_SEEDS") ?? "1", CultureInfo.InvariantCulture))
-            .Select(options => Simulation.Run(options with { Workloads = options.Workloads | WorkloadKinds.Scripts }))
-            .ToList();
-        Assert.True(runs.TrueForAll(run => run.Failure is null), string.Join('\n', runs.Select(run => $"seed {run.Options.Seed}: {run.Failure}")));
-        Assert.Contains(runs, run => run.Outcomes.ContainsKey("script ok"));
+        var run = Simulation.Run(options);
+        Assert.True(run.Failure is null, $"sim {SimCommand.ArgumentsOf(options)}: {run.Failure}");
+        Assert.True(run.Outcomes.ContainsKey("script ok"));
     }
 }

@@ -20,6 +20,7 @@ internal static class SimCommand
 
     private static readonly Option<bool> Pipelines = new("--pipelines") { Description = "Runs clients that mix reads and writes in pipelines." };
     private static readonly Option<bool> Ranges = new("--ranges") { Description = "Runs transactions that scan and then write, to find phantoms." };
+    private static readonly Option<bool> Scripts = new("--scripts") { Description = "Runs clients that send most commands as Lua scripts." };
     private static readonly Option<double?> Minutes = new("--minutes") { Description = "Instead of a number: for how long." };
     private static readonly Option<int> Threads =
         new("--threads") { Description = "Runs at a time, each on one thread.", DefaultValueFactory = _ => Math.Max(1, Environment.ProcessorCount) };
@@ -47,7 +48,10 @@ internal static class SimCommand
               sim --seed 42 --log          one seed with its full event log
               sim --seed 42 --shrink       the smallest scenario file that still fails
             """)
-        { Seed, Seeds, From, With, Order, Pipelines, Ranges, Minutes, Threads, Log, Shrink, Scenario, StopAtFirst, MarkersMustBeReached, Json };
+        {
+            Seed, Seeds, From, With, Order, Pipelines, Ranges, Scripts, Minutes, Threads, Log, Shrink, Scenario, StopAtFirst, MarkersMustBeReached,
+            Json,
+        };
         command.SetAction(Run);
         return command;
     }
@@ -58,12 +62,13 @@ internal static class SimCommand
         { IsOrderScenario: true } => $"--order --seed {options.Seed}",
         { Workloads: WorkloadKinds.Pipelines } => $"--pipelines --seed {options.Seed}",
         _ when options.Workloads.HasFlag(WorkloadKinds.Ranges) => $"--ranges --seed {options.Seed}",
+        _ when options.Workloads.HasFlag(WorkloadKinds.Scripts) => $"--scripts --seed {options.Seed}",
         _ => $"--seed {options.Seed}",
     };
 
     private static Func<ulong, SimulationOptions> DrawOf(ParseResult parsed) =>
         parsed.GetValue(Order) ? OrderScenario.Draw : parsed.GetValue(Pipelines) ? SimulationOptions.DrawPipelines
-        : parsed.GetValue(Ranges) ? SimulationOptions.DrawRanges : SimulationOptions.Draw;
+        : parsed.GetValue(Ranges) ? SimulationOptions.DrawRanges : parsed.GetValue(Scripts) ? SimulationOptions.DrawScripts : SimulationOptions.Draw;
 
     private static int Run(ParseResult parsed)
     {

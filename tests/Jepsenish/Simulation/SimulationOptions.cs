@@ -464,6 +464,15 @@ internal sealed record SimulationOptions
         return options with { Workloads = WorkloadKinds.Pipelines, Faults = WithFramesInOrder(options.Faults) };
     }
 
+    /// <summary>Returns a run whose clients send most commands as scripts. Every fourth seed has pipelines.</summary>
+    public static SimulationOptions DrawScripts(ulong seed)
+    {
+        var options = Draw(seed);
+        if (seed % 4 == 0 || options.Workloads.HasFlag(WorkloadKinds.Remote))
+            options = DrawPipelines(seed);
+        return options with { Workloads = options.Workloads | WorkloadKinds.Scripts, UpgradedAt = 0 };
+    }
+
     /// <summary>
     /// Returns a run with transactions on ranges. Every fifth seed has the nodes and faults of a general run. The others have those of the short
     /// scenario for the order of writes, in which far more transactions meet.
