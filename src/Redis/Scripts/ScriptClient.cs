@@ -13,6 +13,9 @@ internal sealed class ScriptClient
     /// <summary>True if the next script should wait for the earlier ones, so that it can begin in a better lane.</summary>
     public bool ShouldChangeLane { get; set; }
 
+    /// <summary>True if its latest long run has exceeded a limit of the interpreter.</summary>
+    public bool HasExceededLimit { get; set; }
+
     /// <summary>Number of ordinary commands that have run in the lane since the last script.</summary>
     public int Followers { get; set; }
 

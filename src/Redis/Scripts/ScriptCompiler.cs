@@ -17,6 +17,8 @@ internal sealed class ScriptCompiler(ServerContext server, ScriptCache cache)
     private readonly Lock _gate = new();
     private readonly Dictionary<string, Task> _running = [];
 
+    public ScriptGarbage Garbage { get; set; } = ScriptGarbage.Current;
+
     /// <summary>False if the connection must pause before <see cref="Load"/>, and then ask again.</summary>
     public bool TryPrepare(RespSession session, ReadOnlySpan<byte> source) =>
         (session.Prepared is null && (source.Length <= ShortSourceBytes || !IsNew(session, source))) || TryPrepareAll(session, [source.ToArray()]);
@@ -86,7 +88,7 @@ internal sealed class ScriptCompiler(ServerContext server, ScriptCache cache)
                 var sha = ShaOf(source);
                 if (compilation.Outcomes.ContainsKey(sha))
                     continue;
-                var outcome = FindOrCompile(tenant, scope, sha, source);
+                var outcome = FindOrCompile(tenant, scope, sha, source, hasOwnThread: true);
                 if (bytes > MaxExecBytes || !compilation.Memory.TryAdd(outcome.Script?.Size ?? 2L * outcome.Error!.Length))
                 {
                     compilation.Refusal = ScriptMemory.Refusal;
@@ -109,13 +111,18 @@ internal sealed class ScriptCompiler(ServerContext server, ScriptCache cache)
         }
     }
 
-    private Outcome FindOrCompile(string tenant, string scope, string sha, ReadOnlySpan<byte> source)
+    private Outcome FindOrCompile(string tenant, string scope, string sha, ReadOnlySpan<byte> source, bool hasOwnThread = false)
     {
         if (cache.Find(scope, sha)?.Script is { } known)
             return new(known, null, 0);
         using var memory = new ScriptMemory(server.Memory, tenant);
-        var (error, bytes) = ((string?)ScriptMemory.Refusal, CompiledScript.CompileBytes(source.Length));
-        if (!memory.TryAdd(bytes) || CompiledScript.Compile(source, out error) is not { } script)
+        var bytes = CompiledScript.CompileBytes(source.Length);
+        if (!memory.TryAdd(bytes))
+            return new(null, ScriptMemory.Refusal, bytes);
+        var script = CompiledScript.Compile(source, out var error);
+        if (hasOwnThread)
+            Garbage.CollectIfShortAsync(bytes).GetAwaiter().GetResult();
+        if (script is null)
             return new(null, error, bytes);
         cache.Add(scope, script, source);
         return new(script, null, script.Size);

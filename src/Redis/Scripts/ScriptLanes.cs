@@ -22,6 +22,8 @@ internal sealed class ScriptLanes
     private readonly Dictionary<string, TenantLanes> _tenants = [];
     private long _opened;
 
+    public ScriptGarbage Garbage { get; set; } = ScriptGarbage.Current;
+
     public void Add(ScriptJob job)
     {
         var keys = job.DeclaredKeys;
@@ -89,6 +91,8 @@ internal sealed class ScriptLanes
                     (job.Client.Lane, job.Client.ShouldChangeLane) = (null, false);
             }
 
+            if (lane.IsLong && jobs is [{ IsLong: true, Client.HasExceededLimit: true } failed])
+                PostponeLikelyFailures(lane, failed);
             if (endsTurn)
             {
                 foreach (var client in jobs.Select(static job => job.Client).Distinct())
@@ -115,6 +119,22 @@ internal sealed class ScriptLanes
     {
         lock (_gate)
             return _tenants.GetValueOrDefault(scope)?.Open.Find(static lane => lane.IsLong);
+    }
+
+    /// <summary>Moves the connections to the end whose next job has a script of the failed job, or that have exceeded a limit themselves.</summary>
+    private static void PostponeLikelyFailures(ScriptLane lane, ScriptJob failed)
+    {
+        var now = failed.Session.Server.Executor.Now;
+        var scripts = ListScripts(failed).ToHashSet();
+        // A job that is past its deadline keeps its place, so that it gets its error.
+        var clients = lane.Jobs.DistinctBy(static job => job.Client)
+            .Where(job => now < job.Deadline && (job.Client.HasExceededLimit || scripts.Overlaps(ListScripts(job))))
+            .Select(static job => job.Client).ToHashSet();
+        var postponed = lane.Jobs.FindAll(job => clients.Contains(job.Client));
+        lane.Jobs.RemoveAll(job => clients.Contains(job.Client));
+        lane.Jobs.AddRange(postponed);
+
+        static IEnumerable<string> ListScripts(ScriptJob job) => job.Steps.Select(static step => step.Script?.Sha).OfType<string>();
     }
 
     private static void MoveToEnd(ScriptClient client, ScriptLane from, ScriptLane to)

@@ -10,16 +10,22 @@ internal sealed class ScriptMemory(RequestMemory account, string tenant) : IDisp
     /// <summary>The account has a lock, so it is asked for at least this many bytes at a time.</summary>
     private const long Step = 32 << 10;
 
+    /// <summary>A script leaves as much room for smaller requests as it holds, up to this many bytes.</summary>
+    private const long MaxSpare = 4 << 20;
+
+    /// <summary>The account grants a tenant's first request whatever its size. A script uses that only up to this many bytes.</summary>
+    private const long MaxFirst = 256 << 10;
+
     private long _reserved;
 
     public long Used { get; private set; }
 
     public bool TryAdd(long bytes)
     {
-        if (Used + bytes > _reserved)
+        while (Used + bytes > _reserved)
         {
-            var more = Math.Max(Step, Used + bytes - _reserved);
-            if (!account.HasRoom(tenant, more))
+            var more = _reserved == 0 && bytes > MaxFirst ? Step : Math.Max(Step, Used + bytes - _reserved);
+            if (!account.HasRoom(tenant, more + Math.Min(_reserved + more, MaxSpare)))
                 return false;
             account.Add(tenant, more);
             _reserved += more;
