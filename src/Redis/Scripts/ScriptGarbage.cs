@@ -16,25 +16,34 @@ internal sealed class ScriptGarbage(long heapLimit, Func<bool, long> measureHeap
     /// <summary>Room for the running scripts, and for the free memory that the runtime keeps resident.</summary>
     private const long MinFreeBytes = 112 << 20;
 
+    /// <summary>Less garbage is not worth a full collection.</summary>
+    private const long MinCollectedBytes = 16 << 20;
+
     private readonly Lock _gate = new();
     private Task _collection = Task.CompletedTask;
+    private long _uncollectedBytes;
 
     public static ScriptGarbage Current { get; } = new(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes, ManagedHeap.Measure);
 
+    public TimeSpan LongestWait { get; init; } = TimeSpan.FromSeconds(1);
+
     /// <summary>Completes when the caller may release the reservation for bytes that have become garbage.</summary>
-    public Task CollectIfShortAsync(long bytes)
+    public async Task CollectIfShortAsync(long bytes)
     {
         if (bytes <= FewBytes || heapLimit > SmallHeap || heapLimit - measureHeap(false) >= MinFreeBytes)
-            return Task.CompletedTask;
+            return;
+        Task collection;
         lock (_gate)
         {
-            if (_collection.IsCompleted)
-            {
-                _collection = Task.Factory.StartNew(() => measureHeap(true), CancellationToken.None,
-                    TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously, TaskScheduler.Default);
-            }
-
-            return _collection;
+            if ((_uncollectedBytes += bytes) >= MinCollectedBytes && _collection.IsCompleted)
+                (_collection, _uncollectedBytes) = (CollectAsync(), 0);
+            collection = _collection;
         }
+
+        // A collection that fails or takes long must not fail the script.
+        await collection.WaitAsync(LongestWait).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
+
+    private async Task CollectAsync() => await Task.Factory.StartNew(() => measureHeap(true), CancellationToken.None,
+        TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously, TaskScheduler.Default).ConfigureAwait(false);
 }

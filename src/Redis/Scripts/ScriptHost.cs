@@ -85,12 +85,20 @@ internal sealed partial class ScriptHost(ScriptService service, ScriptAttempt at
     {
         attempt.Memory.Add(_luaBytes = ScriptLimits.InitialBytes);
         var limits = _job.IsLong ? _longLimits : _shortLimits;
-        var result = await step.Script!.RunAsync(step.Keys, step.Values, this, limits, _job.Protocol, cancellation).ConfigureAwait(false);
-        await service.Lanes.Garbage.CollectIfShortAsync(_luaBytes).ConfigureAwait(false);
+        ScriptResult result;
+        try
+        {
+            result = await step.Script!.RunAsync(step.Keys, step.Values, this, limits, _job.Protocol, cancellation).ConfigureAwait(false);
+        }
+        finally
+        {
+            await service.Lanes.Garbage.CollectIfShortAsync(_luaBytes).ConfigureAwait(false);
+        }
+
         attempt.Memory.Remove(_luaBytes);
         _job.LuaTime += result.Time;
         if (_job.IsLong)
-            _job.Client.HasExceededLimit = result.End == ScriptEnd.ExceededLimit;
+            _job.Client.HasExceededLimit = _job.HasExceededLimit = result.End == ScriptEnd.ExceededLimit;
         if (result.End != ScriptEnd.ExceededLimit)
             return result.Reply;
         _job.RequireLongRun();

@@ -50,6 +50,9 @@ internal sealed class ScriptJob(RespSession caller, ScriptStep[] steps, WatchedR
     /// <summary>True if the job has exceeded the limits of a short run. It then runs in its tenant's lane for long jobs.</summary>
     public bool IsLong { get; private set; }
 
+    /// <summary>True if its long run has exceeded a limit of the interpreter.</summary>
+    public bool HasExceededLimit { get; set; }
+
     /// <summary>The refusal of a commit that the job has shared with others; null if there was none.</summary>
     public string? SharedRefusal { get; set; }
 

@@ -91,13 +91,10 @@ internal sealed class ScriptLanes
                     (job.Client.Lane, job.Client.ShouldChangeLane) = (null, false);
             }
 
-            if (lane.IsLong && jobs is [{ IsLong: true, Client.HasExceededLimit: true } failed])
+            if (lane.IsLong && jobs is [{ HasExceededLimit: true } failed])
                 PostponeLikelyFailures(lane, failed);
             if (endsTurn)
-            {
-                foreach (var client in jobs.Select(static job => job.Client).Distinct())
-                    MoveToEnd(client, lane, lane);
-            }
+                MoveToEnd([.. jobs.Select(static job => job.Client)], lane, lane);
         }
 
         jobs.ForEach(static job => job.Complete());
@@ -111,7 +108,7 @@ internal sealed class ScriptLanes
             var (tenant, client) = (_tenants[from.Scope], first.Client);
             client.Lane = tenant.Open.Find(static lane => lane.IsLong) ?? Open(tenant, first, route: null);
             client.ShouldChangeLane = true;
-            MoveToEnd(client, from, client.Lane);
+            MoveToEnd([client], from, client.Lane);
         }
     }
 
@@ -130,17 +127,15 @@ internal sealed class ScriptLanes
         var clients = lane.Jobs.DistinctBy(static job => job.Client)
             .Where(job => now < job.Deadline && (job.Client.HasExceededLimit || scripts.Overlaps(ListScripts(job))))
             .Select(static job => job.Client).ToHashSet();
-        var postponed = lane.Jobs.FindAll(job => clients.Contains(job.Client));
-        lane.Jobs.RemoveAll(job => clients.Contains(job.Client));
-        lane.Jobs.AddRange(postponed);
+        MoveToEnd(clients, lane, lane);
 
         static IEnumerable<string> ListScripts(ScriptJob job) => job.Steps.Select(static step => step.Script?.Sha).OfType<string>();
     }
 
-    private static void MoveToEnd(ScriptClient client, ScriptLane from, ScriptLane to)
+    private static void MoveToEnd(HashSet<ScriptClient> clients, ScriptLane from, ScriptLane to)
     {
-        var jobs = from.Jobs.FindAll(job => job.Client == client);
-        from.Jobs.RemoveAll(job => job.Client == client);
+        var jobs = from.Jobs.FindAll(job => clients.Contains(job.Client));
+        from.Jobs.RemoveAll(job => clients.Contains(job.Client));
         to.Jobs.AddRange(jobs);
     }
 

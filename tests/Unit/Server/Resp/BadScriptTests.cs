@@ -13,6 +13,7 @@ namespace RaftKv.Tests.Unit.Server.Resp;
 public sealed class BadScriptTests
 {
     private const string Excessive = "string.rep('x', 1e9)", Long = "string.rep('x', 3e6) return redis.call('INCR', 'k')";
+    private const string Large = "local s, a, b = ('x'):rep(1e6), ('x'):rep(4e6), ('x'):rep(4e6) ";
 
     private readonly RequestMemory _account = new(new MemoryBudget(static () => 40 << 20, shards: 1));
 
@@ -38,9 +39,11 @@ public sealed class BadScriptTests
     }
 
     [Theory]
-    [InlineData("local s = ('x'):rep(3e6) " + Excessive, 0, 100, true)]
-    [InlineData(")", 100_000, 100, true)]
-    [InlineData(")", 100_000, 50, false)]
+    [InlineData(Large + Excessive, 0, 100, true)]
+    [InlineData(Large + "for i = 1, 40 do redis.call('SET', 'k', s) end", 0, 100, true)]
+    [InlineData("local s = ('x'):rep(3e6)", 0, 100, false)]
+    [InlineData(")", 200_000, 100, true)]
+    [InlineData(")", 200_000, 50, false)]
     [InlineData("local s = ('x'):rep(1e6)", 0, 100, false)]
     public async Task Much_garbage_in_a_full_heap_stays_reserved_until_it_is_collected(string source, int length, long heapMebibytes, bool waits)
     {
@@ -53,7 +56,8 @@ public sealed class BadScriptTests
             if (collects)
                 reserved = service.Server.Memory.Used;
             return heapMebibytes << 20;
-        });
+        })
+        { LongestWait = Timeout.InfiniteTimeSpan };
         var reply = client.Do("EVAL", source.PadRight(length), "0");
         await UntilAsync(() => (reply += client.Received()).EndsWith('\n'));
         Assert.True(waits ? reserved > 5 << 20 : reserved == 0, $"{reserved} bytes were reserved");
