@@ -12,16 +12,37 @@ public sealed partial class ScriptTests
     [Fact]
     public async Task A_watch_sees_each_script_of_a_commit_with_a_revision_of_its_own()
     {
-        var tenant = new TenantClient(Executor, new FixedRoute(PartitionRoute.Default), CommandLimits.Default, TimeSpan.FromMinutes(1));
-        await using var watch = tenant.WatchAsync("k"u8.ToArray(), default, null, default).GetAsyncEnumerator();
-        await TurnAsync(watch.MoveNextAsync().AsTask());
-        await BeginChainAsync(batches: 5, Double, Double, Eval("redis.call('DEL', 'k')"), "SET k 7", Double);
-        Assert.Equal("+OK :2 :4 $-1 +OK :14", await RunAsync(""));
-        var changes = new List<Change>();
-        while (changes is not [.., { Entry.Text: "14" }] && await TurnAsync(watch.MoveNextAsync().AsTask()))
-            changes.AddRange(watch.Current.Changes);
+        var changes = await WatchUntilAsync("14", async () =>
+        {
+            await BeginChainAsync(batches: 5, Double, Double, Eval("redis.call('DEL', 'k')"), "SET k 7", Double);
+            Assert.Equal("+OK :2 :4 $-1 +OK :14", await RunAsync(""));
+        });
         Assert.Equal(["2", "4", null, "7", "14"], changes.Select(change => change.Entry?.Text));
         Assert.Distinct(changes.Select(change => change.Entry?.Revision));
+    }
+
+    [Theory]
+    [InlineData("'k', 3, 'old', 3")]
+    [InlineData("'k', 3, 'new', 3")]
+    [InlineData("'old', 3, 'k', 3")]
+    public async Task A_watch_sees_the_value_that_a_script_with_several_keys_overwrites(string pairs)
+    {
+        var changes = await WatchUntilAsync("3", async () =>
+        {
+            await QueueAsync("SET old 1", "SET k 1", "SET k 2", Eval($"redis.call('MSET', {pairs})"));
+            Assert.Equal("+OK +OK +OK +OK $-1", await RunAsync(""));
+        });
+        Assert.Equal(["1", "2", "3"], changes.Select(change => change.Entry?.Text));
+    }
+
+    [Fact]
+    public async Task A_script_writes_to_both_its_databases_when_the_next_script_uses_only_one()
+    {
+        await RunAsync("SELECT 1 / SET k old / SELECT 0");
+        await QueueAsync(
+            Eval("redis.call('SET', 'k', 'zero') redis.call('SELECT', 1) redis.call('SET', 'k', 'one')"), Eval("redis.call('SET', 'j', 'next')"));
+        Assert.Equal("+OK $-1 $-1", await RunAsync(""));
+        Assert.Equal("*2 zero next +OK *2 one $-1", await RunAsync("MGET k j / SELECT 1 / MGET k j"));
     }
 
     [Fact]
@@ -91,6 +112,16 @@ public sealed partial class ScriptTests
     }
 
     [Fact]
+    public async Task A_script_that_extends_a_time_to_live_loses_no_renewal_before_its_commit()
+    {
+        await RunAsync("SET k me PX 100");
+        await BeginChainAsync(batches: 1, Eval("redis.call('PEXPIRE', 'k', redis.call('PTTL', 'k') + 10)"));
+        _fixture.Connect().Send("PEXPIRE k 5000\r\n");
+        Executor.TurnLast();
+        Assert.Equal("+OK $-1 :5010", await RunAsync("PTTL k"));
+    }
+
+    [Fact]
     public async Task Chains_that_keep_breaking_become_short()
     {
         var script = Eval("local t = redis.call('PTTL', 'k') redis.call('SET', 'k', 1, 'PX', 100000)");
@@ -107,8 +138,28 @@ public sealed partial class ScriptTests
         return null;
     };
 
+    /// <summary>Returns the changes that a watch reports for the key k, up to a value.</summary>
+    private async Task<List<Change>> WatchUntilAsync(string lastValue, Func<Task> write)
+    {
+        var tenant = new TenantClient(Executor, new FixedRoute(PartitionRoute.Default), CommandLimits.Default, TimeSpan.FromMinutes(1));
+        await using var watch = tenant.WatchAsync("k"u8.ToArray(), default, null, default).GetAsyncEnumerator();
+        await TurnAsync(watch.MoveNextAsync().AsTask());
+        await write();
+        var changes = new List<Change>();
+        while (!changes.Exists(change => change.Entry?.Text == lastValue) && await TurnAsync(watch.MoveNextAsync().AsTask()))
+            changes.AddRange(watch.Current.Changes);
+        return changes;
+    }
+
     /// <summary>Lets commands queue behind a script that replies OK, and runs them until their commit waits at the group.</summary>
     private async Task BeginChainAsync(int batches, params string[] commands)
+    {
+        await QueueAsync(commands);
+        await UntilAsync(() => Executor.Waiting == batches);
+    }
+
+    /// <summary>Lets commands queue behind a script that replies OK, so that one attempt finds them all.</summary>
+    private async Task QueueAsync(params string[] commands)
     {
         Executor.CallerClock = new StoppedClock();
         foreach (var script in commands.Where(command => command.StartsWith("EVAL", StringComparison.Ordinal)))
@@ -116,6 +167,5 @@ public sealed partial class ScriptTests
         await BeginAsync(Eval("return redis.call('SET', 'first', 1)"));
         _client.Send(string.Join("\r\n", commands) + "\r\n");
         Executor.Turn(1);
-        await UntilAsync(() => Executor.Waiting == batches);
     }
 }
