@@ -90,7 +90,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         }
         catch (Exception e) when (e is TransactionConflictException or UnavailableException or ObjectDisposedException)
         {
-            Fail(first, e is TransactionConflictException ? "TRYAGAIN other clients changed the keys in each attempt; nothing was changed"
+            Fail(first, e is TransactionConflictException ? "TRYAGAIN the keys stayed busy, or their group has not answered; nothing was changed"
                 : ScriptAttempt.TimedOut);
         }
 #pragma warning disable CA1031 // a defect ends the connections of its jobs, and the lane continues
@@ -264,6 +264,8 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
             {
                 if (outcome.HasWatchFailed)
                     job.ReplaceReply().NullArray();
+                else if (batch.Status == OperationStatus.OutcomeUnknown && !job.HasWritten)
+                    job.ReplaceReply().Error($"TRYAGAIN {batch.Reason}");
                 else if (outcome.Error is { } error)
                     job.ReplaceReply().Error(error);
                 else

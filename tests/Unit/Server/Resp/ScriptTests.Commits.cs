@@ -90,6 +90,14 @@ public sealed partial class ScriptTests
     }
 
     [Fact]
+    public async Task A_read_does_not_share_the_unknown_outcome_of_a_write()
+    {
+        await BeginChainAsync(batches: 1, "GET k", Double);
+        Executor.Fault = _ => (OperationStatus.OutcomeUnknown, "lost");
+        Assert.StartsWith("+OK -TRYAGAIN lost -UNKNOWN", await RunAsync(""), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_time_to_live_that_no_script_reads_breaks_no_chain()
     {
         var renew = Eval("local v = redis.call('GET', 'k') redis.call('SET', 'k', 'me', 'PX', 1000) return v");
