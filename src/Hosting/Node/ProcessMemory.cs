@@ -1,6 +1,7 @@
 using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Settings;
 
 namespace RaftKv.Hosting.Node;

@@ -1,4 +1,4 @@
-using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Redis.Scripts;
 

@@ -1,6 +1,6 @@
 using System.Runtime;
 
-namespace RaftKv.Hosting.Node;
+namespace RaftKv.Hosting.Requests;
 
 /// <summary>Measures the heap of the process. It requests no blocking collection of a large heap, whose pause would cause elections.</summary>
 internal static class ManagedHeap
