@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using System.Text;
 using RaftKv.Engine.Buffers;
 
 namespace RaftKv.Redis.Protocol;
@@ -31,6 +32,20 @@ internal readonly ref struct RespArguments
         {
             ranges.Add(new ArgumentRange(bytes.Length, argument.Length));
             bytes.Write(argument);
+        }
+
+        return new(bytes.Span, CollectionsMarshal.AsSpan(ranges));
+    }
+
+    /// <summary>Like the other overload, for arguments with one byte in each char.</summary>
+    public static RespArguments Join(string[] arguments, PooledBuffer bytes, List<ArgumentRange> ranges)
+    {
+        bytes.Clear();
+        ranges.Clear();
+        foreach (var argument in arguments)
+        {
+            ranges.Add(new ArgumentRange(bytes.Length, argument.Length));
+            bytes.Advance(Encoding.Latin1.GetBytes(argument, bytes.GetSpan(argument.Length)));
         }
 
         return new(bytes.Span, CollectionsMarshal.AsSpan(ranges));

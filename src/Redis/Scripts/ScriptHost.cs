@@ -42,7 +42,7 @@ internal sealed partial class ScriptHost(ScriptService service, ScriptAttempt at
             else if (step.Script is not null)
                 writer.Raw(await RunScriptAsync(step, cancellation).ConfigureAwait(false));
             else if (step.Command.EncodeInMulti is not null)
-                writer.Raw((await CallAsync(step.Arguments, job.Protocol, cancellation).ConfigureAwait(false)).Span);
+                writer.Raw((await CallAsync(command: null, job.Protocol, isSeen: true).ConfigureAwait(false)).Span);
             else
                 job.LocalSteps.Add((job.Reply.Length, step));
             if (step.Command.IsSelect && Replies.ReadDatabase(step.Arguments[1], out var selected) is null)
@@ -51,10 +51,10 @@ internal sealed partial class ScriptHost(ScriptService service, ScriptAttempt at
         }
     }
 
-    public ValueTask<ReadOnlyMemory<byte>> CallAsync(byte[][] command, int protocol, CancellationToken cancellation) =>
+    public ValueTask<ReadOnlyMemory<byte>> CallAsync(string[] command, int protocol, CancellationToken cancellation) =>
         CallAsync(command, protocol, isSeen: true);
 
-    public ValueTask<ReadOnlyMemory<byte>> CallUnseenAsync(byte[][] command, int protocol, CancellationToken cancellation) =>
+    public ValueTask<ReadOnlyMemory<byte>> CallUnseenAsync(string[] command, int protocol, CancellationToken cancellation) =>
         CallAsync(command, protocol, isSeen: !assumes);
 
     public bool TryReserve(long bytes)
@@ -65,7 +65,7 @@ internal sealed partial class ScriptHost(ScriptService service, ScriptAttempt at
         return true;
     }
 
-    public bool? IsAllowed(byte[][] command) => _session.IsAllowed(command);
+    public bool? IsAllowed(string[] command) => _session.IsAllowed(command);
 
     public void Log(int level, string message) => LogOfScript(service.Server.Logger, _job.Session.Tenant, message);
 
@@ -74,7 +74,7 @@ internal sealed partial class ScriptHost(ScriptService service, ScriptAttempt at
     [LoggerMessage(69, LogLevel.Debug, "a script of tenant {tenant} logs: {message}")]
     private static partial void LogOfScript(ILogger logger, string tenant, string message);
 
-    private async ValueTask<ReadOnlyMemory<byte>> CallAsync(byte[][] command, int protocol, bool isSeen)
+    private async ValueTask<ReadOnlyMemory<byte>> CallAsync(string[]? command, int protocol, bool isSeen)
     {
         _job.Calls++;
         await PaceAsync().ConfigureAwait(false);

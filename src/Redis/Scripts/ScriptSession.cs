@@ -50,19 +50,21 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
     public void Select(int database) => _session.Select(database);
 
     /// <summary>True if the client's role allows a command; null for an unknown command.</summary>
-    public bool? IsAllowed(byte[][] arguments) => service.Commands.Find(RespArguments.Join(arguments, _arguments, _ranges)) is { } command
+    public bool? IsAllowed(string[] arguments) => service.Commands.Find(RespArguments.Join(arguments, _arguments, _ranges)) is { } command
         ? _session.DescribeMissingRole(command) is null : null;
 
     /// <summary>Returns the reply of a command, which is valid until the next call.</summary>
     /// <param name="step">The script that calls, or the command itself.</param>
+    /// <param name="called">The command that the script has called; null if the step is the command.</param>
     /// <param name="isSeen">False if only an error matters to the caller.</param>
-    public async ValueTask<ReadOnlyMemory<byte>> ExecuteAsync(ScriptStep step, byte[][] arguments, int protocol, bool isSeen)
+    public async ValueTask<ReadOnlyMemory<byte>> ExecuteAsync(ScriptStep step, string[]? called, int protocol, bool isSeen)
     {
         _reply.Clear();
         _session.Writer.Protocol = protocol;
         if (_session.Keys.Layout is null)
             await LoadRoutesAsync().ConfigureAwait(false);
-        var error = Encode(step, RespArguments.Join(arguments, _arguments, _ranges));
+        var error = Encode(step,
+            called is null ? RespArguments.Join(step.Arguments, _arguments, _ranges) : RespArguments.Join(called, _arguments, _ranges));
         while (error is null && _reply.Length == 0 && (error = ReadCalls()) is null)
         {
             isSeen = isSeen || _operation.Plan.Steps is not null || !_calls.TrueForAll(CanAssume);

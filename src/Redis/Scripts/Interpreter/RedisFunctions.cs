@@ -41,19 +41,22 @@ internal static class RedisFunctions
         return call.IsStatement ? call.Return() : call.Return(new ReplyDecoder(call.Run, reply).Read());
     }
 
-    private static byte[][]? CommandOf(NativeCall call, out string error)
+    private static string[]? CommandOf(NativeCall call, out string error)
     {
         error = call.Count == 0
             ? "ERR Please specify at least one argument for this redis lib call"
             : "ERR Lua redis lib command arguments must be strings or integers";
-        var command = new byte[call.Count][];
+        var (command, bytes) = (new string[call.Count], 0L);
         for (var i = 0; i < command.Length; i++)
         {
             if (!call[i].IsText())
                 return null;
-            var text = call[i].Type == LuaValueType.Number ? LuaNumbers.Format(call.Number(i), LuaNumbers.ExactDigits) : call.Text(i);
-            command[i] = call.Run.Budget.NewBytes(text);
+            command[i] = call[i].Type == LuaValueType.Number ? LuaNumbers.Format(call.Number(i), LuaNumbers.ExactDigits) : call.Text(i);
+            bytes += command[i].Length;
         }
+        // The host copies the arguments.
+        call.Run.Budget.Reserve(bytes);
+        call.Run.Budget.Spend(bytes);
         return call.Count == 0 ? null : command;
     }
 

@@ -7,7 +7,7 @@ using Lua.Runtime;
 namespace RaftKv.Redis.Scripts.Interpreter;
 
 /// <summary>
-/// Drives one run of a script. The script suspends itself for each command and after each turn, and <see cref="RunAsync"/> resumes it.
+/// Drives one run of a script. The script suspends itself for a command that must wait and after each turn, and <see cref="RunAsync"/> resumes it.
 /// Invariant: Lua code runs only inside <see cref="RunSlice"/>, so its time and allocations are all counted.
 /// Invariant: a run that must end is never resumed. No exception passes through Lua code, so <c>pcall</c> cannot catch it (ScriptLimitTests).
 /// </summary>
@@ -22,8 +22,7 @@ internal sealed partial class ScriptRun : IValueTaskSource<int>
     private readonly CompiledScript _script;
     private readonly CancellationToken _cancellation;
     private ManualResetValueTaskSourceCore<int> _resumption;
-    private byte[][]? _command;
-    private bool _isReplyUnseen;
+    private Task<ReadOnlyMemory<byte>>? _pendingReply;
     private Exception? _failure;
     private Task<(ScriptEnd End, byte[] Reply)>? _main;
 
@@ -69,17 +68,11 @@ internal sealed partial class ScriptRun : IValueTaskSource<int>
                 }
 
                 // Task.Yield uses the pool's global queue, so the run waits behind the other work.
-                hasWaited = Budget.IsTurnOver;
-                if (hasWaited)
+                hasWaited = Budget.IsTurnOver || _pendingReply is { IsCompleted: false };
+                if (Budget.IsTurnOver)
                     await Task.Yield();
-                if (_command is not null)
-                {
-                    var reply = _isReplyUnseen
-                        ? Host.CallUnseenAsync(_command, Libraries.Protocol, _cancellation)
-                        : Host.CallAsync(_command, Libraries.Protocol, _cancellation);
-                    hasWaited |= !reply.IsCompleted;
-                    LastReply = await reply.ConfigureAwait(false);
-                }
+                if (_pendingReply is not null)
+                    (LastReply, _pendingReply) = (await _pendingReply.ConfigureAwait(false), null);
             }
         }
         catch (Exception e) when (e is ScriptLimitException or OutOfMemoryException)
@@ -99,20 +92,31 @@ internal sealed partial class ScriptRun : IValueTaskSource<int>
         }
     }
 
-    /// <summary>Suspends the script until <see cref="LastReply"/> is the reply to the command.</summary>
-    public ValueTask<int> SendAsync(byte[][] command, bool isReplyUnseen)
+    /// <summary>Completes when <see cref="LastReply"/> is the reply to the command. The work of the host belongs to no slice.</summary>
+    public ValueTask<int> SendAsync(string[] command, bool isReplyUnseen)
     {
-        _isReplyUnseen = isReplyUnseen;
-        return SuspendAsync(command);
+        Budget.EndSlice();
+        var reply = isReplyUnseen
+            ? Host.CallUnseenAsync(command, Libraries.Protocol, _cancellation)
+            : Host.CallAsync(command, Libraries.Protocol, _cancellation);
+        if (!reply.IsCompletedSuccessfully)
+        {
+            _pendingReply = reply.AsTask();
+            return SuspendAsync();
+        }
+
+        LastReply = reply.Result;
+        Budget.BeginSlice(hasWaited: false);
+        return YieldIfDueAsync();
     }
 
-    public ValueTask<int> YieldIfDueAsync() => Budget.IsTurnOver ? SuspendAsync(null) : default;
+    public ValueTask<int> YieldIfDueAsync() => Budget.IsTurnOver ? SuspendAsync() : default;
 
     /// <summary>Ends the run with an exception. The returned task never completes.</summary>
     public ValueTask<int> AbandonAsync(Exception failure)
     {
         _failure = failure;
-        return SuspendAsync(null);
+        return SuspendAsync();
     }
 
     int IValueTaskSource<int>.GetResult(short token) => _resumption.GetResult(token);
@@ -122,9 +126,8 @@ internal sealed partial class ScriptRun : IValueTaskSource<int>
     void IValueTaskSource<int>.OnCompleted(Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
         _resumption.OnCompleted(continuation, state, token, ValueTaskSourceOnCompletedFlags.None);
 
-    private ValueTask<int> SuspendAsync(byte[][]? command)
+    private ValueTask<int> SuspendAsync()
     {
-        _command = command;
         _resumption.Reset();
         return new(this, _resumption.Version);
     }
@@ -146,7 +149,9 @@ internal sealed partial class ScriptRun : IValueTaskSource<int>
         {
             _current = null;
             SynchronizationContext.SetSynchronizationContext(context);
-            Budget.EndSlice();
+            // A command that waits has ended the slice.
+            if (_pendingReply is null)
+                Budget.EndSlice();
         }
     }
 

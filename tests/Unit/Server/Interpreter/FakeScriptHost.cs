@@ -14,6 +14,9 @@ internal sealed class FakeScriptHost : TimeProvider, IScriptHost
 
     public long FreeBytes { get; init; } = long.MaxValue;
 
+    /// <summary>True to answer commands without waiting.</summary>
+    public bool AnswersAtOnce { get; init; }
+
     public Func<string[], string> Answer { get; init; } = command => command[0] switch
     {
         "echo" => $"${command[1].Length}|{command[1]}",
@@ -46,18 +49,19 @@ internal sealed class FakeScriptHost : TimeProvider, IScriptHost
 
     public override long GetTimestamp() => _now += Tick.Ticks;
 
-    /// <summary>Answers after an hour of this clock, on another thread.</summary>
-    public async ValueTask<ReadOnlyMemory<byte>> CallAsync(byte[][] command, int protocol, CancellationToken cancellation)
+    /// <summary>Answers after an hour of this clock, and by default on another thread.</summary>
+    public async ValueTask<ReadOnlyMemory<byte>> CallAsync(string[] command, int protocol, CancellationToken cancellation)
     {
-        await Task.Yield();
+        if (!AnswersAtOnce)
+            await Task.Yield();
         _now += TimeSpan.TicksPerHour;
-        var reply = Answer(Array.ConvertAll(command, Encoding.Latin1.GetString)) + "|";
+        var reply = Answer(command) + "|";
         return Encoding.Latin1.GetBytes(reply.Replace("|", "\r\n", StringComparison.Ordinal));
     }
 
-    public ValueTask<ReadOnlyMemory<byte>> CallUnseenAsync(byte[][] command, int protocol, CancellationToken cancellation)
+    public ValueTask<ReadOnlyMemory<byte>> CallUnseenAsync(string[] command, int protocol, CancellationToken cancellation)
     {
-        Unseen.Add(Encoding.Latin1.GetString(command[^1]));
+        Unseen.Add(command[^1]);
         return CallAsync(command, protocol, cancellation);
     }
 

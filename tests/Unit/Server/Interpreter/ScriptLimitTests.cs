@@ -92,9 +92,23 @@ public sealed class ScriptLimitTests
         }
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public Task A_script_cannot_catch_an_exception_of_its_host(bool atOnce) => Assert.ThrowsAsync<TimeoutException>(() =>
+        new FakeScriptHost { AnswersAtOnce = atOnce, Answer = _ => throw new TimeoutException() }.RunAsync("pcall(redis.pcall, 'ping')"));
+
     [Fact]
-    public Task A_script_cannot_catch_an_exception_of_its_host() => Assert.ThrowsAsync<TimeoutException>(() =>
-        new FakeScriptHost { Answer = _ => throw new TimeoutException() }.RunAsync("pcall(redis.pcall, 'ping')"));
+    public async Task The_time_and_the_garbage_of_commands_that_do_not_wait_are_not_the_scripts()
+    {
+        var host = new FakeScriptHost { AnswersAtOnce = true, Answer = _ => new string(':', 1 << 20)[..1] + "1" };
+        Assert.Equal(":20", await host.RunAsync("local n = 0 for i = 1, 20 do n = n + redis.call('incr') end return n"));
+    }
+
+    [Fact]
+    public Task A_loop_of_commands_that_do_not_wait_ends_at_the_time_limit() => AssertLimitAsync(
+        new() { AnswersAtOnce = true, Tick = TimeSpan.FromMicroseconds(300) }, "while true do redis.pcall('ping') end",
+        "-ERR Script exceeded its time limit of 100 ms");
 
     [Theory]
     [InlineData("while true do end")]
