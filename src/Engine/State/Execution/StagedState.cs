@@ -342,5 +342,11 @@ internal sealed class StagedState(SlicedState state) : IGroupState
         return place < 0 ? default : (_growth[place].Keys, _growth[place].Bytes);
     }
 
-    private int PlaceOfGrowth(uint partition) => _growth.FindLastIndex(g => g.Partition == partition);
+    private int PlaceOfGrowth(uint partition)
+    {
+        var place = _growth.Count - 1;
+        while (place >= 0 && _growth[place].Partition != partition)
+            place--;
+        return place;
+    }
 }

@@ -20,6 +20,7 @@ public sealed class ScratchState : IDisposable
 
     private readonly ChangeHistory _history;
     private readonly CommandContext _context;
+    private Partition _partition = new(0, 0, default);
     private ulong _index;
 
     // Ids of the copied large collections.
@@ -66,7 +67,7 @@ public sealed class ScratchState : IDisposable
         result.Clear();
         // Large collections take their ids from the index.
         _context.Begin(++_index, time, mayWrite: false, result);
-        _context.SelectPartition(new Partition(database, 0, default));
+        _context.SelectPartition(_partition = _partition.Number == database ? _partition : new Partition(database, 0, default));
         _context.Reply.Write(ResultStatus.Ok);
         ExpectedCommand.Run(_context, CommandTable.Find(CommandEnvelope.Kind(command))!, command[CommandEnvelope.Size..]);
         if (_context.Reply.CheckLength())
