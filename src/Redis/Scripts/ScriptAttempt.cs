@@ -22,9 +22,9 @@ internal sealed class ScriptAttempt : IDisposable
     private const int SharedCalls = 2048, SharedBytes = 256 << 10, SharedReplay = 32;
 
     private readonly ServerContext _server;
-    private readonly ScriptJob _first;
     private readonly TransactionRetry _retry;
     private readonly ScriptCommit _commit;
+    private readonly bool _isLong;
     private readonly IKeyRouter?[] _routers = new IKeyRouter?[TenantDatabase.Count];
     private readonly Dictionary<uint, GroupTime> _times = [];
 
@@ -37,8 +37,9 @@ internal sealed class ScriptAttempt : IDisposable
 
     public ScriptAttempt(ServerContext server, ScriptJob first, TransactionRetry retry, bool trustsReplica)
     {
-        (_server, _first, _retry, _commit) = (server, first, retry, new ScriptCommit(first.Watched, retry));
         Deadline = server.Executor.Now + (retry.Left.Ticks * TimeSpan.NanosecondsPerTick);
+        (_server, _retry, _commit) = (server, retry, new ScriptCommit(server.Executor, first.Watched, retry, Deadline));
+        _isLong = first.IsLong;
         Memory = new ScriptMemory(server.Memory, first.Session.Tenant);
         Predictor = new ScriptPredictor(server.Executor, Keys, Memory, Deadline, trustsReplica);
     }
@@ -53,8 +54,10 @@ internal sealed class ScriptAttempt : IDisposable
 
     public bool IsFull => _callCount >= SharedCalls || _bytes >= SharedBytes || Predictor.LongestReplay >= SharedReplay;
 
+    private long? DateShift => _hasDates ? _dateShift : null;
+
     /// <summary>Returns the call for a command in a session's database; null if its keys are in several partitions.</summary>
-    public ScriptCall? CreateCall(ScriptJob job, RespSession session, byte[] command, bool hasDates, bool hasSteps)
+    public ScriptCall? CreateCall(RespSession session, byte[] command, bool hasDates, bool hasSteps)
     {
         var address = new RequestKeys(_routers[session.Database] ??= session.Keys);
         var isTogether = CommandSink.TryAddKeys(command, ref address);
@@ -62,7 +65,7 @@ internal sealed class ScriptAttempt : IDisposable
             return null;
         var time = TimeOf(address.Route.Group);
         var showsDate = session.LastCommand!.Name is "expiretime" or "pexpiretime";
-        var call = new ScriptCall(job, command, session.Database, address)
+        var call = new ScriptCall(Keys.Job, command, session.Database, address)
         {
             Prediction = new(time.Now),
             ShowsDate = showsDate,
@@ -89,6 +92,8 @@ internal sealed class ScriptAttempt : IDisposable
         if (_callCount++ == CommandLimits.AccessCeiling / 2)
             throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Accesses)) { IsLimit = true };
         Memory.Add(CallBytes + (2L * call.Command.Length));
+        if (!isSeen && Predictor.ExpectsManyCalls && !_isLong)
+            Predictor.CopyAhead(call, set);
         if (!isSeen)
             set.Unapplied.Add(call);
         else if (call.IsWrite || call.ShowsDate || !Predictor.TryRepeat(call, set))
@@ -110,6 +115,16 @@ internal sealed class ScriptAttempt : IDisposable
         return isAdded;
     }
 
+    /// <inheritdoc cref="ScriptCommit.TrySendAhead"/>
+    public void SendAhead(int calls)
+    {
+        if (_commit.TrySendAhead(calls, DateShift))
+            Keys.OnSent(_commit.Batches[^1].FirstJob);
+    }
+
+    /// <inheritdoc cref="ScriptCommit.RemoveSucceeded"/>
+    public int RemoveSucceeded(out bool hasFailed) => _commit.RemoveSucceeded(out hasFailed);
+
     /// <summary>Replaces the commit of a run that has not ended. True if its reads of the stored state may belong to different moments.</summary>
     public async ValueTask<bool> HasChangedReadsAsync()
     {
@@ -118,12 +133,12 @@ internal sealed class ScriptAttempt : IDisposable
         _calls.RemoveAll(call => call.IsWrite || call.FollowsWrite
             || !seen.Add((call.Database, BytesComparer.Instance.GetHashCode(call.Command), call.Prediction)));
         _retry.Release();
-        var check = new ScriptCommit([], _retry);
+        var check = new ScriptCommit(_server.Executor, [], _retry, Deadline);
         return _calls.Count > 1 && check.TryAdd(_calls, ScriptKeys.NoJob)
             && (await SendAsync(check).ConfigureAwait(false))[0].Outcome is { Mispredicted: not null } or { IsDeferred: true };
     }
 
-    /// <summary>Commits the jobs that have ended, and returns their batches with the outcomes.</summary>
+    /// <summary>Commits the jobs that have ended, and returns the batches that are not removed, with their outcomes.</summary>
     public ValueTask<List<ScriptBatch>> CommitAsync() => SendAsync(_commit);
 
     public void Dispose()
@@ -134,12 +149,12 @@ internal sealed class ScriptAttempt : IDisposable
 
     private async ValueTask<List<ScriptBatch>> SendAsync(ScriptCommit commit)
     {
-        await commit.SendAsync(_server.Executor, Deadline, _hasDates ? _dateShift : null).ConfigureAwait(false);
+        await commit.SendAsync(DateShift).ConfigureAwait(false);
         return commit.Batches;
     }
 
     /// <summary>Makes the times to live of earlier writes begin at the attempt's time, so that the commit stores the predicted dates.</summary>
-    private void FixExpiries(ScriptJob job, ScriptKeys.KeySet set)
+    private void FixExpiries(int job, ScriptKeys.KeySet set)
     {
         foreach (var write in set.Writes)
         {
@@ -147,7 +162,7 @@ internal sealed class ScriptAttempt : IDisposable
             if (CommandTable.WithExpiryAsDate(write.Command, time.ToWall(time.Now)) is not { } command)
                 continue;
             // The attempt's time may lie before the arrival of any job but the first, which would shorten that job's time to live.
-            if (job != _first)
+            if (job > 0)
                 throw new ScriptStopException(null);
             (write.Command, _hasDates) = (command, true);
         }

@@ -13,12 +13,16 @@ namespace RaftKv.Redis.Scripts;
 /// <param name="firstJob">The place of its first job in the attempt.</param>
 internal sealed class ScriptBatch(ScriptCommit commit, int firstJob) : Operation
 {
+    private volatile bool _isAnswered;
+    private bool _hasEnded;
+
     public int FirstJob => firstJob;
 
     public int JobCount { get; private set; }
 
     public List<ScriptCall> Calls { get; } = [];
 
+    /// <summary>Valid once <see cref="TryEnd"/> has returned true.</summary>
     public CommitOutcome Outcome { get; private set; }
 
     /// <summary>Adds the calls of a job, without the reads that the batch already checks.</summary>
@@ -53,15 +57,24 @@ internal sealed class ScriptBatch(ScriptCommit commit, int firstJob) : Operation
         batch.Add(scratch.Span);
     }
 
-    /// <summary>Sets the <see cref="Outcome"/> of the completed operation, and frees its buffers.</summary>
-    public void End()
+    /// <summary>Sets the <see cref="Outcome"/> and frees the buffers. False until the operation has completed.</summary>
+    public bool TryEnd()
     {
+        if (_hasEnded || !_isAnswered)
+            return _hasEnded;
         Outcome = ReadOutcome();
         Command.Dispose();
         Result.Dispose();
+        // The attempt keeps some calls, and they refer to this batch.
+        Calls.Clear();
+        return _hasEnded = true;
     }
 
-    protected override void OnCompleted() => commit.OnBatchCompleted();
+    protected override void OnCompleted()
+    {
+        _isAnswered = true;
+        commit.OnBatchCompleted();
+    }
 
     private CommitOutcome ReadOutcome()
     {

@@ -9,9 +9,10 @@ using RaftKv.Redis.Execution;
 namespace RaftKv.Redis.Scripts;
 
 /// <summary>An encoded command of the state machine that a script has run, and that its commit repeats.</summary>
-internal sealed class ScriptCall(ScriptJob job, byte[] command, int database, RequestKeys address)
+internal sealed class ScriptCall(int job, byte[] command, int database, RequestKeys address)
 {
-    public ScriptJob Job => job;
+    /// <summary>The place of its job in the attempt.</summary>
+    public int Job => job;
 
     public byte[] Command { get; set; } = command;
 

@@ -12,7 +12,13 @@ internal sealed class ScriptKeys
     public const int NoJob = -1;
 
     private readonly Dictionary<byte[], Key>?[] _databases = new Dictionary<byte[], Key>?[TenantDatabase.Count];
-    private int _job, _overwrittenJob = NoJob;
+
+    // The written keys that are not sent, each with the place of its first writer.
+    private readonly Queue<(Key Key, int Job)> _unsent = [];
+    private int _overwrittenJob = NoJob;
+
+    /// <summary>The place of the job that runs.</summary>
+    public int Job { get; private set; }
 
     public Key GetOrAdd(int database, ReadOnlySpan<byte> name)
     {
@@ -32,8 +38,10 @@ internal sealed class ScriptKeys
         {
             var key = GetOrAdd(call.Database, name);
             key.IsRead |= isSeen;
-            if (call.IsWrite && key.LastWriter != _job)
-                (_overwrittenJob, key.LastWriter) = (Math.Max(_overwrittenJob, key.LastWriter), _job);
+            if (call.IsWrite && !key.IsWritten)
+                _unsent.Enqueue((key, Job));
+            if (call.IsWrite && key.LastWriter != Job)
+                (_overwrittenJob, key.LastWriter) = (Math.Max(_overwrittenJob, key.LastWriter), Job);
             set = set is null || set == key.Set ? key.Set : set.Keys.Count < key.Set.Keys.Count ? key.Set.Absorb(set) : set.Absorb(key.Set);
         }
 
@@ -44,8 +52,15 @@ internal sealed class ScriptKeys
     public int EndJob()
     {
         var overwritten = _overwrittenJob;
-        (_job, _overwrittenJob) = (_job + 1, NoJob);
+        (Job, _overwrittenJob) = (Job + 1, NoJob);
         return overwritten;
+    }
+
+    /// <summary>The writes of the first jobs are on their way to the leader.</summary>
+    public void OnSent(int jobs)
+    {
+        while (_unsent.TryPeek(out var written) && written.Job < jobs)
+            _unsent.Dequeue().Key.IsSent = true;
     }
 
     public TransactionFootprint FindFootprint(int database)
@@ -92,6 +107,9 @@ internal sealed class ScriptKeys
         public int LastWriter { get; set; } = NoJob;
 
         public bool IsWritten => LastWriter != NoJob;
+
+        /// <summary>True if a batch that writes the key has been sent.</summary>
+        public bool IsSent { get; set; }
     }
 
     /// <summary>Keys that commands have used together, such as the two lists of an LMOVE.</summary>

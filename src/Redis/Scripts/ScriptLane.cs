@@ -34,8 +34,14 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
     /// <summary>An attempt takes further jobs for at most so many nanoseconds after its first one.</summary>
     private const long TurnTime = 250_000_000;
 
-    // The first jobs of the queue, which the present attempt has run.
+    // The first jobs of the queue, which the present attempt has run and not yet returned.
     private readonly List<ScriptJob> _running = [];
+
+    // Number of jobs that the present attempt has already returned to their connections.
+    private int _returned;
+
+    // The highest number of busy rounds that a client keeps after a commit of the present attempt.
+    private int _busyRounds;
 
     // Cancels the long job that runs, until the lane or SCRIPT KILL takes it away.
     private Action? _kill;
@@ -130,6 +136,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         for (var (conflicts, overruns, assumes) = (0, 0, true); ; conflicts++)
         {
             TransactionFootprint? footprint;
+            _busyRounds = Math.Max(0, first.Client.BusyRounds - 1);
             using (var attempt = new ScriptAttempt(server, first, retry, trustsReplica: conflicts < ManyConflicts))
             {
                 try
@@ -149,16 +156,16 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
                 }
 
                 var batches = await attempt.CommitAsync().ConfigureAwait(false);
-                if (batches[0].Outcome.Mispredicted is not { } call)
+                if (_returned > 0 || batches[0].Outcome.Mispredicted is not { } call)
                 {
-                    End(first, batches);
+                    End(batches);
                     return;
                 }
 
                 if (call.IsUnpredictable && conflicts >= ManyConflicts)
                     throw new ScriptStopException("ERR a script cannot use RANDOMKEY or SCAN with TYPE on keys it has written; nothing was changed");
                 if (conflicts >= MaxSharedConflicts)
-                    call.Job.RequireLongRun();
+                    _running[call.Job].RequireLongRun();
                 assumes &= !call.IsAssumed;
                 ExpectConflicts(call);
                 // A client that may only read must not hold up the writers for seconds.
@@ -173,19 +180,21 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
     private async ValueTask<bool> TryRunJobsAsync(ScriptAttempt attempt, bool assumes)
     {
         _running.Clear();
+        _returned = 0;
         using var host = new ScriptHost(service, attempt, assumes);
         attempt.Predictor.LikelyKeys = ListWaitingKeys();
         var turnEnd = long.MaxValue;
-        while (service.Lanes.Peek(this, _running.Count) is { } job)
+        while (TryReturnCommitted(attempt) && service.Lanes.Peek(this, _running.Count) is { } job)
         {
-            if (_running.Count == 1)
+            if (_returned + _running.Count == 1)
                 turnEnd = service.Server.Executor.Now + TurnTime;
             _isTurnOver = service.Server.Executor.Now > turnEnd;
             if (_isTurnOver)
                 break;
             var isFirst = _running.Count == 0;
-            if (!isFirst && (job.RunsAlone || _running[0].RunsAlone || _running.Count == _sharedJobs || attempt.IsFull))
+            if (!isFirst && (job.RunsAlone || _running[0].RunsAlone || _returned + _running.Count == _sharedJobs || attempt.IsFull))
                 break;
+            attempt.SendAhead(service.Lanes.CallsSentAhead);
             // A new lane begins with one job, and the others arrive while it runs.
             attempt.Predictor.ExpectsManyCalls = service.Lanes.Peek(this, 3) is not null;
             var hasRun = false;
@@ -224,6 +233,21 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         return true;
     }
 
+    /// <summary>Returns the jobs of the batches that have succeeded meanwhile to their connections. False if a batch has failed.</summary>
+    private bool TryReturnCommitted(ScriptAttempt attempt)
+    {
+        if (attempt.RemoveSucceeded(out var hasFailed) is > 0 and var count)
+        {
+            var jobs = _running[..count];
+            _running.RemoveRange(0, count);
+            _returned += count;
+            jobs.ForEach(OnCommitted);
+            service.Lanes.Complete(this, jobs, endsTurn: false);
+        }
+
+        return !hasFailed;
+    }
+
     /// <summary>Lists the declared keys of the job that runs, and of the jobs behind it.</summary>
     private IEnumerable<byte[]> ListWaitingKeys()
     {
@@ -247,20 +271,18 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
     }
 
     /// <summary>Ends the jobs up to the first batch that must run again. No batch behind that one has had an effect.</summary>
-    private void End(ScriptJob first, List<ScriptBatch> batches)
+    private void End(List<ScriptBatch> batches)
     {
-        var deadline = service.Server.Executor.Now + service.Server.RequestTimeoutNanoseconds;
-        var busyRounds = Math.Max(0, first.Client.BusyRounds - 1);
         foreach (var batch in batches)
         {
             var outcome = batch.Outcome;
-            if (outcome.IsDeferred || outcome.Mispredicted is not null || (outcome.IsRefused && _running.Count > 1))
+            if (outcome.IsDeferred || outcome.Mispredicted is not null || (outcome.IsRefused && _returned + _running.Count > 1))
             {
-                KeepWaiting(batch.FirstJob, outcome);
+                KeepWaiting(batch.FirstJob - _returned, outcome);
                 return;
             }
 
-            foreach (var job in CollectionsMarshal.AsSpan(_running).Slice(batch.FirstJob, batch.JobCount))
+            foreach (var job in CollectionsMarshal.AsSpan(_running).Slice(batch.FirstJob - _returned, batch.JobCount))
             {
                 if (outcome.HasWatchFailed)
                     job.ReplaceReply().NullArray();
@@ -269,11 +291,17 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
                 else if (outcome.Error is { } error)
                     job.ReplaceReply().Error(error);
                 else
-                    (job.Client.Deadline, job.Client.BusyRounds) = (deadline, Math.Min(job.Client.BusyRounds, busyRounds));
+                    OnCommitted(job);
             }
         }
 
         _sharedJobs = Math.Min(2 * _sharedJobs, MaxSharedJobs);
+    }
+
+    private void OnCommitted(ScriptJob job)
+    {
+        job.Client.Deadline = service.Server.Executor.Now + service.Server.RequestTimeoutNanoseconds;
+        job.Client.BusyRounds = Math.Min(job.Client.BusyRounds, _busyRounds);
     }
 
     /// <summary>Leaves the jobs from a place on to the next round.</summary>
@@ -284,7 +312,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         for (var i = from; i < _running.Count && outcome.IsRefused; i++)
             _running[i].SharedRefusal = outcome.Error;
         _running.RemoveRange(from, _running.Count - from);
-        (_sharedJobs, _isTurnOver) = (Math.Clamp(2 * from, MinSharedJobs, MaxSharedJobs), true);
+        (_sharedJobs, _isTurnOver) = (Math.Clamp(2 * (_returned + from), MinSharedJobs, MaxSharedJobs), true);
     }
 
     private void ExpectConflicts(ScriptCall mispredicted)

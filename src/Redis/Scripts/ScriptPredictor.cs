@@ -15,7 +15,7 @@ namespace RaftKv.Redis.Scripts;
 /// Predicts the results of an attempt's calls: on copies of their keys, and otherwise at a replica. The commit checks each prediction, so a
 /// wrong one only costs another attempt.
 /// </summary>
-/// <param name="trustsReplica">True to read the local replica as it is, once a linearizable read has brought it up to date.</param>
+/// <param name="trustsReplica">True to read the local replica as it is: at the leader, and at a follower after a linearizable read.</param>
 internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys keys, ScriptMemory memory, long deadline, bool trustsReplica)
     : IDisposable
 {
@@ -73,6 +73,13 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
         return false;
     }
 
+    /// <summary>Copies the keys of a write that needs no prediction, if that needs no request. It is too late once the write is sent.</summary>
+    public void CopyAhead(ScriptCall call, ScriptKeys.KeySet set)
+    {
+        if (set.Keys is [{ IsCopied: null } key])
+            TryLoadLocally(call, key);
+    }
+
     /// <summary>Sets <see cref="Result"/> and the call's prediction.</summary>
     public async ValueTask PredictAsync(ScriptCall call, ScriptKeys.KeySet set)
     {
@@ -128,12 +135,14 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
         CheckResult();
     }
 
+    private bool IsReplicaCurrent(uint group) => trustsReplica && (_currentGroups.Contains(group) || executor.Leads(group));
+
     private bool TryLoadLocally(ScriptCall call, ScriptKeys.Key key)
     {
         _result.Clear();
         var route = call.Address.Route;
-        if (!executor.TryReadLocal(route, key.Name, _result, out var isFound, out var header)
-            && !(_currentGroups.Contains(route.Group) && executor.TryGuessLocal(route, key.Name, _result, out isFound, out header)))
+        if (key.IsSent || !(IsReplicaCurrent(route.Group) ? executor.TryGuessLocal(route, key.Name, _result, out var isFound, out var header)
+            : executor.TryReadLocal(route, key.Name, _result, out isFound, out header)))
             return false;
         key.IsCopied = !isFound || KeyCopy.IsShort(header.Kind, _result.Span);
         key.Set.NeedsReplica |= key.IsCopied is false;
@@ -153,7 +162,7 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
         var address = call.Address;
         foreach (var name in LikelyKeys.Take(MaxLoadedKeys))
         {
-            if (address.TryAdd(name) && keys.GetOrAdd(call.Database, name) is { IsCopied: null } key && !wanted.Contains(key))
+            if (address.TryAdd(name) && keys.GetOrAdd(call.Database, name) is { IsCopied: null, IsSent: false } key && !wanted.Contains(key))
                 wanted.Add(key);
         }
 
@@ -174,10 +183,13 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
         }
     }
 
-    private async ValueTask QueryAsync(ScriptCall call, List<ScriptKeys.Key> used, ScriptCall[] commands, uint maxRecords)
+    private async ValueTask QueryAsync(ScriptCall call, List<ScriptKeys.Key> used, ScriptCall[] commands, uint maxRecords, bool allowsStale = true)
     {
+        // The replica may or may not have applied a write that is sent. The job begins the next attempt.
+        if (used.Exists(static key => key.IsSent))
+            throw new ScriptStopException(null);
         var group = call.Address.Route.Group;
-        var isStale = trustsReplica && _currentGroups.Contains(group);
+        var isStale = allowsStale && IsReplicaCurrent(group);
         if (_currentGroups.Count == 0)
             _currentAt = executor.Now;
         var operation = PendingOperation<bool>.Rent();
@@ -196,7 +208,7 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
         }
 
         _currentGroups.Remove(group);
-        await QueryAsync(call, used, commands, maxRecords).ConfigureAwait(false);
+        await QueryAsync(call, used, commands, maxRecords, allowsStale: false).ConfigureAwait(false);
     }
 
     /// <summary>False if the local replica has not served a stale read.</summary>

@@ -206,7 +206,7 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
         var command = new byte[CommandEnvelope.Size + body.Length];
         CommandEnvelope.SetKind(command, kind);
         body.CopyTo(command.AsSpan(CommandEnvelope.Size));
-        if (attempt.CreateCall(_job, _session, command, _operation.HasDates, hasSteps: _operation.Plan.Steps is not null) is not { } call)
+        if (attempt.CreateCall(_session, command, _operation.HasDates, hasSteps: _operation.Plan.Steps is not null) is not { } call)
             return kind is CommandKind.Scan or CommandKind.Count or CommandKind.KeyAt ? Replies.NotTogetherInExec : Replies.KeysApart;
         // A listing conflicts with any new key in its range, and would fail the other jobs of the attempt.
         if (!call.Address.HaveSingleHash && !call.HasKeys)

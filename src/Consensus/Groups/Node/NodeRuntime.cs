@@ -134,6 +134,8 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
 
     public bool SupportsChains => _featureLevel >= CommandLink.Level;
 
+    public bool Leads(uint group) => _replicas.Directory.TryGet(group, out var entry) && entry.View.Leader == Configuration.Self;
+
     public bool IsLeaderReachable(uint group) => _replicas.Directory.TryGet(group, out var entry) && entry.View.IsLeaderReachable;
 
     public PartitionRoute DefaultRoute => Groups.DefaultRoute;

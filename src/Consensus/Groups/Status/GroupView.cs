@@ -229,7 +229,7 @@ public sealed class GroupView(uint group, StateMachine? machine)
         (found, header) = (false, default);
         try
         {
-            return HasReplica && !IsNew && Machine.Reader.TryRead(partition, key, value, out found, out header, canWait: false);
+            return HasReplica && !IsNew && Machine.Reader.TryGuess(partition, key, value, out found, out header);
         }
         catch (Exception e) when (IsUnreadable(e))
         {

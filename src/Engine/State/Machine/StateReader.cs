@@ -57,13 +57,8 @@ public sealed class StateReader
         // In the other order, an entry could extend the expiry time between both reads. The old record would look expired, and a
         // live key would be missed.
         var time = _machine.Time;
-        var space = new Space(partition, Keyspace.User);
-        if (canWait || !_machine.State.TryReadAtOnce(space, key, value, out found, out header))
-        {
-            if (!canWait && !IsInMemory(partition, key))
-                return false;
-            found = key.Length <= CommandLimits.KeyCeiling && _machine.State.Read(space, key, value, out header);
-        }
+        if (!TryReadRecord(partition, key, value, out found, out header, canWait))
+            return false;
 
         // A transaction that writes the key may be committed in another group already. No entry prepares or ends one between the
         // two reads of _change.
@@ -78,6 +73,17 @@ public sealed class StateReader
         value.SetLength(length);
         (found, header) = (false, default);
         return undisturbed;
+    }
+
+    /// <summary>
+    /// Reads a whole record as it is stored at this moment, also in the middle of an entry that may be undone. The record may have expired.
+    /// Returns false instead of waiting for the disk, and if a transaction hides the key.
+    /// </summary>
+    public bool TryGuess(uint partition, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
+    {
+        (found, header) = (false, default);
+        return _partitions.FindServed(partition) is { IsPaused: false } && !_holds.IsHiddenFromReaders(HeldKey.HashOf(partition, key))
+            && TryReadRecord(partition, key, value, out found, out header, canWait: false);
     }
 
     /// <summary>True if <see cref="TryRead"/> of a user key needs no disk: see <see cref="IGroupState.IsInMemory"/>.</summary>
@@ -111,4 +117,17 @@ public sealed class StateReader
     }
 
     internal void EndChange() => Volatile.Write(ref _change, _change + 1);
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private bool TryReadRecord(uint partition, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header, bool canWait)
+    {
+        (found, header) = (false, default);
+        var space = new Space(partition, Keyspace.User);
+        if (!canWait && _machine.State.TryReadAtOnce(space, key, value, out found, out header))
+            return true;
+        if (!canWait && !IsInMemory(partition, key))
+            return false;
+        found = key.Length <= CommandLimits.KeyCeiling && _machine.State.Read(space, key, value, out header);
+        return true;
+    }
 }

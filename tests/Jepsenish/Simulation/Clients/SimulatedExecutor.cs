@@ -62,6 +62,8 @@ internal sealed class SimulatedExecutor(Process process) : IOperationExecutor
 
     public GroupTime TimeOf(uint group) => Node.TimeOf(group);
 
+    public bool Leads(uint group) => Node.Leads(group);
+
     public bool IsLeaderReachable(uint group) => Node.IsLeaderReachable(group);
 
     /// <summary>The stack of the exception names the code that has left the simulation's thread.</summary>

@@ -16,6 +16,7 @@ using RaftKv.Redis.Channels;
 using RaftKv.Redis.Connections;
 using RaftKv.Redis.Execution;
 using RaftKv.Redis.Protocol;
+using RaftKv.Redis.Scripts;
 using RaftKv.Testing.Store;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
@@ -347,6 +348,9 @@ internal sealed class Process : IProcess
                 WatchKeys = routes => (from, stopped) => new KeyChanges(_cluster, this, group).WatchAsync(routes, from, stopped),
             };
             server = new RespServer(context, item => After(SimulatedTime.Microsecond, item.Execute));
+            // Few attempts of a simulation have hundreds of calls. With an odd seed, each batch is sent as soon as it is complete.
+            if (_cluster.Options.Seed % 2 == 1)
+                ((ScriptService)context.Scripts!).Lanes.CallsSentAhead = 1;
             _servers.Add(group, server);
         }
 
