@@ -52,8 +52,8 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
     /// <summary>True to serve reads on callers' threads.</summary>
     public bool HasLease { get; set; } = true;
 
-    /// <summary>What <see cref="Leads"/> answers for all groups.</summary>
-    public bool IsLeader { get; set; }
+    /// <summary>The state that <see cref="TryGuessAtLeader"/> sees: this one, another one as at a replaced leader, or null at a follower.</summary>
+    public MemoryExecutor? GuessedAtLeader { get; set; }
 
     /// <summary>Returns the outcome of an operation that must not be applied; null to apply it.</summary>
     public Func<Operation, (OperationStatus Status, string Reason)?>? Fault { get; set; }
@@ -176,11 +176,11 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
         return HasLease && route != PartitionRoute.Unknown && _machine.Reader.TryRead(route.Partition, key, value, out found, out header);
     }
 
-    public bool TryGuessLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header) =>
-        IsLeader ? _machine.Reader.TryGuess(route.Partition, key, value, out found, out header)
-            : TryReadLocal(route, key, value, out found, out header);
-
-    public bool Leads(uint group) => IsLeader;
+    public bool TryGuessAtLeader(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
+    {
+        (found, header) = (false, default);
+        return GuessedAtLeader is { } leader && leader._machine.Reader.TryGuess(route.Partition, key, value, out found, out header);
+    }
 
     /// <summary>In manual mode: applies up to <paramref name="count"/> waiting operations as one turn.</summary>
     public void Turn(int count = int.MaxValue)

@@ -19,8 +19,15 @@ public interface IOperationExecutor
     /// </summary>
     bool TryReadLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header);
 
-    /// <summary>Like <see cref="TryReadLocal"/>, but at any replica, and also within an entry. The caller must have the result checked.</summary>
+    /// <summary>Like <see cref="TryReadLocal"/>, but at any replica and without any promise. The caller must have the result checked.</summary>
     bool TryGuessLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header) =>
+        TryReadLocal(route, key, value, out found, out header);
+
+    /// <summary>
+    /// Like <see cref="TryGuessLocal"/>, but only if this node takes itself for the leader, and also in the middle of an entry. So the record may
+    /// be outdated, or may never be committed.
+    /// </summary>
+    bool TryGuessAtLeader(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header) =>
         TryReadLocal(route, key, value, out found, out header);
 
     /// <summary>
@@ -37,9 +44,6 @@ public interface IOperationExecutor
 
     /// <summary>Returns the log time of a group as this node knows it.</summary>
     GroupTime TimeOf(uint group);
-
-    /// <summary>True if this node takes itself for the leader of a group. It may have been replaced.</summary>
-    bool Leads(uint group) => false;
 
     /// <summary>True if this node leads a group, or is connected to its leader.</summary>
     bool IsLeaderReachable(uint group);

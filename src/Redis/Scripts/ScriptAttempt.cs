@@ -21,6 +21,9 @@ internal sealed class ScriptAttempt : IDisposable
     // An attempt takes no further job above one of these.
     private const int SharedCalls = 2048, SharedBytes = 256 << 10, SharedReplay = 32;
 
+    /// <summary>Nanoseconds for which later jobs may wait for requests, while the replies of sent batches wait for these jobs.</summary>
+    private const long WaitBehindSent = 250_000_000;
+
     private readonly ServerContext _server;
     private readonly TransactionRetry _retry;
     private readonly ScriptCommit _commit;
@@ -33,15 +36,18 @@ internal sealed class ScriptAttempt : IDisposable
     private int _callCount;
     private long _bytes;
     private long? _dateShift;
-    private bool _hasDates;
+    private bool _hasDates, _needsOneLogTime;
 
-    public ScriptAttempt(ServerContext server, ScriptJob first, TransactionRetry retry, bool trustsReplica)
+    public ScriptAttempt(ServerContext server, ScriptJob first, TransactionRetry retry, bool trustsReplica, bool guessesAtLeader)
     {
         Deadline = server.Executor.Now + (retry.Left.Ticks * TimeSpan.NanosecondsPerTick);
         (_server, _retry, _commit) = (server, retry, new ScriptCommit(server.Executor, first.Watched, retry, Deadline));
         _isLong = first.IsLong;
         Memory = new ScriptMemory(server.Memory, first.Session.Tenant);
-        Predictor = new ScriptPredictor(server.Executor, Keys, Memory, Deadline, trustsReplica);
+        Predictor = new ScriptPredictor(server.Executor, Keys, Memory, Deadline, trustsReplica)
+        {
+            GuessesAtLeader = guessesAtLeader && trustsReplica && !_isLong,
+        };
     }
 
     public long Deadline { get; }
@@ -82,6 +88,8 @@ internal sealed class ScriptAttempt : IDisposable
     {
         var set = Keys.Link(call, isSeen);
         call.FollowsWrite = set.Writes.Count > 0;
+        if (call is { ShowsExpiry: true, FollowsWrite: true })
+            RequireOneLogTime(set);
         if (call.IsWrite)
             set.Reads?.Clear();
         else if (call.ShowsDate)
@@ -118,8 +126,10 @@ internal sealed class ScriptAttempt : IDisposable
     /// <inheritdoc cref="ScriptCommit.TrySendAhead"/>
     public void SendAhead(int calls)
     {
-        if (_commit.TrySendAhead(calls, DateShift))
-            Keys.OnSent(_commit.Batches[^1].FirstJob);
+        if (_needsOneLogTime || !_commit.TrySendAhead(calls, DateShift))
+            return;
+        Keys.OnSent(_commit.Batches[^1].FirstJob);
+        Predictor.Deadline = Math.Min(Deadline, _server.Executor.Now + WaitBehindSent);
     }
 
     /// <inheritdoc cref="ScriptCommit.RemoveSucceeded"/>
@@ -151,6 +161,14 @@ internal sealed class ScriptAttempt : IDisposable
     {
         await commit.SendAsync(DateShift).ConfigureAwait(false);
         return commit.Batches;
+    }
+
+    /// <summary>A time to live that one batch sets meets the prediction of a later batch only if both are proposed together.</summary>
+    private void RequireOneLogTime(ScriptKeys.KeySet set)
+    {
+        if (set.Keys.Exists(static key => key.IsSent))
+            throw new ScriptStopException(null);
+        _needsOneLogTime = true;
     }
 
     /// <summary>Makes the times to live of earlier writes begin at the attempt's time, so that the commit stores the predicted dates.</summary>

@@ -108,6 +108,10 @@ internal sealed class ScriptCommit(IOperationExecutor executor, WatchedRevision[
             ObjectDisposedException.ThrowIf(executor.IsDisposed, executor);
             _reservation = retry.BeginCommit();
         }
+        else
+        {
+            retry.ContinueCommit();
+        }
 
         var batches = CollectionsMarshal.AsSpan(Batches)[_sent..end];
         Encode(batches);

@@ -37,8 +37,8 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
     // The first jobs of the queue, which the present attempt has run and not yet returned.
     private readonly List<ScriptJob> _running = [];
 
-    // Number of jobs that the present attempt has already returned to their connections.
-    private int _returned;
+    // The client of each job that the present attempt has already returned.
+    private readonly List<ScriptClient> _returned = [];
 
     // The highest number of busy rounds that a client keeps after a commit of the present attempt.
     private int _busyRounds;
@@ -112,8 +112,9 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
             }
         }
 
-        service.Lanes.Complete(this, _running, endsTurn: IsLong || _isTurnOver);
+        service.Lanes.Complete(this, _running, yielding: IsLong || _isTurnOver ? [.. _returned, .. _running.Select(static job => job.Client)] : null);
         _isTurnOver = false;
+        _returned.Clear();
         _running.Clear();
         // The lanes of other tenants go first.
         if (!service.Lanes.TryClose(this))
@@ -133,16 +134,21 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
             await retry.WaitAsync(default, new TransactionFootprint { Reads = keys, Writes = keys }, CancellationToken.None).ConfigureAwait(false);
         }
 
-        for (var (conflicts, overruns, assumes) = (0, 0, true); ; conflicts++)
+        for (var (conflicts, overruns, assumes, guesses) = (0, 0, true, true); ; conflicts++)
         {
             TransactionFootprint? footprint;
             _busyRounds = Math.Max(0, first.Client.BusyRounds - 1);
-            using (var attempt = new ScriptAttempt(server, first, retry, trustsReplica: conflicts < ManyConflicts))
+            using (var attempt = new ScriptAttempt(server, first, retry, trustsReplica: conflicts < ManyConflicts, guessesAtLeader: guesses))
             {
                 try
                 {
                     if (!await TryRunJobsAsync(attempt, assumes).ConfigureAwait(false))
                         return;
+                }
+                catch (ScriptStopException stop) when (stop.Error is not null && attempt.Predictor.HasGuessedAtLeader)
+                {
+                    guesses = false;
+                    continue;
                 }
                 catch (ScriptStopException stop) when (stop.IsLimit)
                 {
@@ -156,7 +162,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
                 }
 
                 var batches = await attempt.CommitAsync().ConfigureAwait(false);
-                if (_returned > 0 || batches[0].Outcome.Mispredicted is not { } call)
+                if (_returned.Count > 0 || batches[0].Outcome.Mispredicted is not { } call)
                 {
                     End(batches);
                     return;
@@ -180,19 +186,18 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
     private async ValueTask<bool> TryRunJobsAsync(ScriptAttempt attempt, bool assumes)
     {
         _running.Clear();
-        _returned = 0;
         using var host = new ScriptHost(service, attempt, assumes);
         attempt.Predictor.LikelyKeys = ListWaitingKeys();
         var turnEnd = long.MaxValue;
         while (TryReturnCommitted(attempt) && service.Lanes.Peek(this, _running.Count) is { } job)
         {
-            if (_returned + _running.Count == 1)
+            if (_returned.Count + _running.Count == 1)
                 turnEnd = service.Server.Executor.Now + TurnTime;
             _isTurnOver = service.Server.Executor.Now > turnEnd;
             if (_isTurnOver)
                 break;
             var isFirst = _running.Count == 0;
-            if (!isFirst && (job.RunsAlone || _running[0].RunsAlone || _returned + _running.Count == _sharedJobs || attempt.IsFull))
+            if (!isFirst && (job.RunsAlone || _running[0].RunsAlone || _returned.Count + _running.Count == _sharedJobs || attempt.IsFull))
                 break;
             attempt.SendAhead(service.Lanes.CallsSentAhead);
             // A new lane begins with one job, and the others arrive while it runs.
@@ -240,9 +245,9 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         {
             var jobs = _running[..count];
             _running.RemoveRange(0, count);
-            _returned += count;
+            _returned.AddRange(jobs.Select(static job => job.Client));
             jobs.ForEach(OnCommitted);
-            service.Lanes.Complete(this, jobs, endsTurn: false);
+            service.Lanes.Complete(this, jobs, yielding: null);
         }
 
         return !hasFailed;
@@ -276,13 +281,13 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         foreach (var batch in batches)
         {
             var outcome = batch.Outcome;
-            if (outcome.IsDeferred || outcome.Mispredicted is not null || (outcome.IsRefused && _returned + _running.Count > 1))
+            if (outcome.IsDeferred || outcome.Mispredicted is not null || (outcome.IsRefused && _returned.Count + _running.Count > 1))
             {
-                KeepWaiting(batch.FirstJob - _returned, outcome);
+                KeepWaiting(batch.FirstJob - _returned.Count, outcome);
                 return;
             }
 
-            foreach (var job in CollectionsMarshal.AsSpan(_running).Slice(batch.FirstJob - _returned, batch.JobCount))
+            foreach (var job in CollectionsMarshal.AsSpan(_running).Slice(batch.FirstJob - _returned.Count, batch.JobCount))
             {
                 if (outcome.HasWatchFailed)
                     job.ReplaceReply().NullArray();
@@ -312,7 +317,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         for (var i = from; i < _running.Count && outcome.IsRefused; i++)
             _running[i].SharedRefusal = outcome.Error;
         _running.RemoveRange(from, _running.Count - from);
-        (_sharedJobs, _isTurnOver) = (Math.Clamp(2 * (_returned + from), MinSharedJobs, MaxSharedJobs), true);
+        (_sharedJobs, _isTurnOver) = (Math.Clamp(2 * (_returned.Count + from), MinSharedJobs, MaxSharedJobs), true);
     }
 
     private void ExpectConflicts(ScriptCall mispredicted)

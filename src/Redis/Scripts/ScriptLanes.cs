@@ -82,8 +82,8 @@ internal sealed class ScriptLanes
     }
 
     /// <summary>Removes the first jobs of a lane, and returns them to their connections.</summary>
-    /// <param name="endsTurn">True if the other jobs of these connections go to the end of the lane.</param>
-    public void Complete(ScriptLane lane, List<ScriptJob> jobs, bool endsTurn)
+    /// <param name="yielding">The clients whose other jobs go to the end of the lane; null for none.</param>
+    public void Complete(ScriptLane lane, List<ScriptJob> jobs, HashSet<ScriptClient>? yielding)
     {
         lock (_gate)
         {
@@ -96,8 +96,8 @@ internal sealed class ScriptLanes
 
             if (lane.IsLong && jobs is [{ HasExceededLimit: true } failed])
                 PostponeLikelyFailures(lane, failed);
-            if (endsTurn)
-                MoveToEnd([.. jobs.Select(static job => job.Client)], lane, lane);
+            if (yielding is not null)
+                MoveToEnd(yielding, lane, lane);
         }
 
         jobs.ForEach(static job => job.Complete());

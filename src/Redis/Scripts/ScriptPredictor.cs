@@ -15,11 +15,14 @@ namespace RaftKv.Redis.Scripts;
 /// Predicts the results of an attempt's calls: on copies of their keys, and otherwise at a replica. The commit checks each prediction, so a
 /// wrong one only costs another attempt.
 /// </summary>
-/// <param name="trustsReplica">True to read the local replica as it is: at the leader, and at a follower after a linearizable read.</param>
+/// <param name="trustsReplica">True to read the local replica as it is, once a linearizable read has brought it up to date.</param>
 internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys keys, ScriptMemory memory, long deadline, bool trustsReplica)
     : IDisposable
 {
     private const int MaxLoadedKeys = 64;
+
+    /// <summary>Bytes that an attempt reads for <see cref="CopyAhead"/>, and the room that one such copy needs beside its key.</summary>
+    private const int MaxAheadBytes = 256 << 10, AheadRoom = 16 << 10;
 
     private const int MaxKeptReads = 8, MaxKeptResultBytes = 256;
 
@@ -35,6 +38,18 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
 
     // The time at which the first of the current groups was asked.
     private long _currentAt;
+
+    // Bytes of the values that were read without a request, and those of them that CopyAhead has read.
+    private long _localBytes, _aheadBytes;
+
+    /// <summary>The time at which a request fails.</summary>
+    public long Deadline { get; set; } = deadline;
+
+    /// <summary>True to read the replica of a leader as it is, if it cannot serve a linearizable read at once.</summary>
+    public bool GuessesAtLeader { get; init; }
+
+    /// <summary>True after such a read. An error that no commit checks may then come from a state that was outdated or never committed.</summary>
+    public bool HasGuessedAtLeader { get; private set; }
 
     /// <summary>The highest number of writes that one rehearsal has repeated.</summary>
     public int LongestReplay { get; private set; }
@@ -73,11 +88,15 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
         return false;
     }
 
-    /// <summary>Copies the keys of a write that needs no prediction, if that needs no request. It is too late once the write is sent.</summary>
+    /// <summary>Copies the key of a write that needs no prediction, if that is cheap. It is too late once the write is sent.</summary>
     public void CopyAhead(ScriptCall call, ScriptKeys.KeySet set)
     {
-        if (set.Keys is [{ IsCopied: null } key])
-            TryLoadLocally(call, key);
+        if (set.Keys is not [{ IsCopied: null } key] || _aheadBytes >= MaxAheadBytes || !memory.TryAdd(key.Name.Length + AheadRoom))
+            return;
+        memory.Remove(key.Name.Length + AheadRoom);
+        var before = _localBytes;
+        TryLoadLocally(call, key);
+        _aheadBytes += _localBytes - before;
     }
 
     /// <summary>Sets <see cref="Result"/> and the call's prediction.</summary>
@@ -135,15 +154,21 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
         CheckResult();
     }
 
-    private bool IsReplicaCurrent(uint group) => trustsReplica && (_currentGroups.Contains(group) || executor.Leads(group));
-
     private bool TryLoadLocally(ScriptCall call, ScriptKeys.Key key)
     {
         _result.Clear();
         var route = call.Address.Route;
-        if (key.IsSent || !(IsReplicaCurrent(route.Group) ? executor.TryGuessLocal(route, key.Name, _result, out var isFound, out var header)
-            : executor.TryReadLocal(route, key.Name, _result, out isFound, out header)))
+        if (key.IsSent)
             return false;
+        if (!executor.TryReadLocal(route, key.Name, _result, out var isFound, out var header)
+            && !(_currentGroups.Contains(route.Group) && executor.TryGuessLocal(route, key.Name, _result, out isFound, out header)))
+        {
+            if (!GuessesAtLeader || !executor.TryGuessAtLeader(route, key.Name, _result, out isFound, out header))
+                return false;
+            HasGuessedAtLeader = true;
+        }
+
+        _localBytes += _result.Length;
         key.IsCopied = !isFound || KeyCopy.IsShort(header.Kind, _result.Span);
         key.Set.NeedsReplica |= key.IsCopied is false;
         if (isFound && key.IsCopied is true)
@@ -183,17 +208,17 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
         }
     }
 
-    private async ValueTask QueryAsync(ScriptCall call, List<ScriptKeys.Key> used, ScriptCall[] commands, uint maxRecords, bool allowsStale = true)
+    private async ValueTask QueryAsync(ScriptCall call, List<ScriptKeys.Key> used, ScriptCall[] commands, uint maxRecords)
     {
         // The replica may or may not have applied a write that is sent. The job begins the next attempt.
         if (used.Exists(static key => key.IsSent))
             throw new ScriptStopException(null);
         var group = call.Address.Route.Group;
-        var isStale = allowsStale && IsReplicaCurrent(group);
+        var isStale = trustsReplica && _currentGroups.Contains(group);
         if (_currentGroups.Count == 0)
             _currentAt = executor.Now;
         var operation = PendingOperation<bool>.Rent();
-        (operation.Kind, operation.Deadline) = (isStale ? OperationKind.StaleRead : OperationKind.Read, deadline);
+        (operation.Kind, operation.Deadline) = (isStale ? OperationKind.StaleRead : OperationKind.Read, Deadline);
         // If a split has taken one of the other keys away, its prediction is wrong once.
         operation.Address(call.Address.Router, call.Address.Hash!.Value);
         RehearsalCommand.Encode(operation.Command, call.Prediction.Time, used.Select(static key => key.Name), maxRecords);
@@ -208,7 +233,7 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
         }
 
         _currentGroups.Remove(group);
-        await QueryAsync(call, used, commands, maxRecords, allowsStale: false).ConfigureAwait(false);
+        await QueryAsync(call, used, commands, maxRecords).ConfigureAwait(false);
     }
 
     /// <summary>False if the local replica has not served a stale read.</summary>

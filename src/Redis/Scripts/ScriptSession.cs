@@ -254,7 +254,7 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
     private async Task LoadRoutesAsync()
     {
         var (turn, failure) = (new PoolTurn(), (Refusal?)null);
-        _session.Keys.Refresh(attempt.Deadline, refusal =>
+        _session.Keys.Refresh(attempt.Predictor.Deadline, refusal =>
         {
             failure = refusal;
             service.Requests.Clock.Continue(turn);

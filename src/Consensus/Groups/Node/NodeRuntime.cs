@@ -134,8 +134,6 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
 
     public bool SupportsChains => _featureLevel >= CommandLink.Level;
 
-    public bool Leads(uint group) => _replicas.Directory.TryGet(group, out var entry) && entry.View.Leader == Configuration.Self;
-
     public bool IsLeaderReachable(uint group) => _replicas.Directory.TryGet(group, out var entry) && entry.View.IsLeaderReachable;
 
     public PartitionRoute DefaultRoute => Groups.DefaultRoute;
@@ -336,7 +334,15 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
     public bool TryGuessLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
     {
         (found, header) = (false, default);
-        return _replicas.Directory.TryGet(route.Group, out var entry) && entry.View.TryGuess(route.Partition, key, value, out found, out header);
+        return _replicas.Directory.TryGet(route.Group, out var entry)
+            && entry.View.TryGuess(route.Partition, key, isWithinEntry: false, value, out found, out header);
+    }
+
+    public bool TryGuessAtLeader(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
+    {
+        (found, header) = (false, default);
+        return _replicas.Directory.TryGet(route.Group, out var entry) && entry.View.Leader == Configuration.Self
+            && entry.View.TryGuess(route.Partition, key, isWithinEntry: true, value, out found, out header);
     }
 
     public ulong ReadLocalStamp(uint group) => _replicas.Directory.TryGet(group, out var entry) ? entry.View.ReadStamp(_clock.Now) : 0;

@@ -54,9 +54,7 @@ internal static class RedisFunctions
             command[i] = call[i].Type == LuaValueType.Number ? LuaNumbers.Format(call.Number(i), LuaNumbers.ExactDigits) : call.Text(i);
             bytes += command[i].Length;
         }
-        // The host copies the arguments.
-        call.Run.Budget.Reserve(bytes);
-        call.Run.Budget.Spend(bytes);
+        call.Run.Budget.CountCopy(bytes);
         return call.Count == 0 ? null : command;
     }
 

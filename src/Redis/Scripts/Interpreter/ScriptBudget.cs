@@ -25,7 +25,7 @@ internal sealed class ScriptBudget(LuaState state, IScriptHost host, ScriptLimit
     /// <summary>Time of the ended slices.</summary>
     public TimeSpan Time { get; private set; }
 
-    /// <summary>Bytes that the ended slices allocated.</summary>
+    /// <summary>Bytes that the ended slices allocated, and those of <see cref="CountCopy"/>.</summary>
     public long Allocated { get; private set; }
 
     /// <summary>Time of all slices, including the current one.</summary>
@@ -67,6 +67,14 @@ internal sealed class ScriptBudget(LuaState state, IScriptHost host, ScriptLimit
         if (!host.TryReserve(target - _reserved))
             throw ScriptLimitException.NoMemory();
         _reserved = target;
+    }
+
+    /// <summary>Counts bytes that the host is about to copy like an allocation of the script.</summary>
+    public void CountCopy(long bytes)
+    {
+        Reserve(bytes);
+        Allocated += bytes;
+        Spend(bytes);
     }
 
     public void ReserveText(long length)

@@ -60,9 +60,10 @@ internal sealed class SimulatedExecutor(Process process) : IOperationExecutor
     public bool TryGuessLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header) =>
         Node.TryGuessLocal(route, key, value, out found, out header);
 
-    public GroupTime TimeOf(uint group) => Node.TimeOf(group);
+    public bool TryGuessAtLeader(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header) =>
+        Node.TryGuessAtLeader(route, key, value, out found, out header);
 
-    public bool Leads(uint group) => Node.Leads(group);
+    public GroupTime TimeOf(uint group) => Node.TimeOf(group);
 
     public bool IsLeaderReachable(uint group) => Node.IsLeaderReachable(group);
 

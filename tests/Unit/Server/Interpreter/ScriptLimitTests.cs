@@ -38,6 +38,7 @@ public sealed class ScriptLimitTests
     [InlineData("local t = {} for i = 1, 99 do t[i] = t end return cmsgpack.pack(t)")]
     [InlineData("return cjson.decode('[' .. ('[1],'):rep(4e5) .. '1]')")]
     [InlineData("return cmsgpack.unpack(('\\220\\255\\255'):rep(1e5))")]
+    [InlineData("local a = ('x'):rep(1e6) for i = 1, 99 do redis.call('ping', a) end")]
     [InlineData("table.insert({1}, -2e9, 1)")]
     [InlineData("while true do loadstring('return 1') end")]
     public async Task A_growing_script_ends_close_to_its_reservation(string source)

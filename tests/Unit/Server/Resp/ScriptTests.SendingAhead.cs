@@ -81,11 +81,73 @@ public sealed partial class ScriptTests
     [Fact]
     public async Task The_leader_predicts_without_a_query_while_it_has_no_lease()
     {
-        (Executor.IsLeader, Executor.HasLease) = (true, false);
+        (Executor.GuessedAtLeader, Executor.HasLease) = (Executor, false);
         await BeginAsync(Double);
         var before = Executor.Applied;
         Assert.Equal(":2", await RunAsync(""));
         Assert.Equal(before + 1, Executor.Applied);
+    }
+
+    [Theory]
+    [InlineData("SET k 1000000000000", "SET k 1", "for i = 1, redis.call('GET', 'k') do end return 1")]
+    [InlineData("SET k x", "XGROUP CREATE k g 0 MKSTREAM", "redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'k', 'k', '>', '>') return 1")]
+    [InlineData("SETRANGE k 16000 x", "SET k x", "local t = {} for i = 1, 5000 do t[i] = 'k' end return #redis.call('MGET', unpack(t)) / 5000")]
+    public async Task A_replaced_leader_returns_no_error_of_its_old_state(string old, string current, string script)
+    {
+        using var replaced = new RespFixture();
+        replaced.Executor.FeatureLevel = Executor.FeatureLevel;
+        replaced.Connect().Send(old + "\r\n");
+        await RunAsync(current);
+        (Executor.GuessedAtLeader, Executor.HasLease) = (replaced.Executor, false);
+        _client.Send(Eval(script) + "\r\n");
+        Assert.Equal(":1", await RunAsync(""));
+    }
+
+    [Fact]
+    public async Task Scripts_that_read_each_others_times_to_live_are_not_sent_ahead()
+    {
+        var renew = Eval("redis.call('SET', 'k', 1, 'PX', 1000) return redis.call('PTTL', 'k')");
+        await SendAheadAsync(renew, renew, renew, Pause);
+        await UntilAsync(() => Executor.Waiting > 0);
+        var kinds = new List<OperationKind>();
+        Executor.Fault = operation =>
+        {
+            kinds.Add(operation.Kind);
+            return null;
+        };
+        Assert.Equal("+OK :1000 :1000 :1000 :20000", await RunAsync(""));
+        Assert.Equal(OperationKind.Read, kinds[0]);
+    }
+
+    [Fact]
+    public async Task A_request_behind_sent_batches_has_a_short_deadline_and_its_failure_concerns_no_other_script()
+    {
+        await SendAheadAsync(Double, Double, Double, Pause);
+        await UntilAsync(() => Executor.Waiting == 3);
+        long? wait = null;
+        Executor.Fault = operation =>
+        {
+            if (operation.Kind == OperationKind.Write || wait is not null)
+                return null;
+            wait = operation.Deadline - Executor.Now;
+            return (OperationStatus.Unavailable, "late");
+        };
+        Assert.Equal("+OK :2 :4 :8 :20000", await RunAsync(""));
+        Assert.Equal(250_000_000, wait);
+    }
+
+    [Fact]
+    public async Task A_connection_whose_chain_breaks_behind_its_returned_scripts_lets_others_go_first()
+    {
+        var other = _fixture.Connect();
+        await SendAheadAsync(Double, Double, Double, Pause, Double);
+        await UntilAsync(() => Executor.Waiting == 3);
+        other.Send(Double + "\r\n");
+        Executor.Turn(1);
+        _fixture.Connect().Send("SET k 5\r\n");
+        Executor.TurnLast();
+        Assert.Equal("+OK :2 :20 :40 :20000 :80", await RunAsync(""));
+        Assert.Equal(":10", await RunAsync("", other));
     }
 
     /// <summary>Like <see cref="QueueAsync"/>, for an attempt that sends each batch as soon as it is complete.</summary>
