@@ -74,8 +74,40 @@ public sealed partial class ScriptTests
     {
         await SendAheadAsync(Double, Double, Double, Pause, Eval("redis.call('SELECT', 1) redis.call('SET', 'j', 'one')"));
         await UntilAsync(() => Executor.Waiting == 3);
+        var links = 0;
+        Executor.Fault = operation =>
+        {
+            links += operation.Place.Chain is null ? 0 : 1;
+            return null;
+        };
         Assert.Equal("+OK :2 :4 :8 :20000 $-1", await RunAsync(""));
+        Assert.Equal(3, links);
         Assert.Equal("*2 8 $-1 +OK *2 $-1 one", await RunAsync("MGET k j / SELECT 1 / MGET k j"));
+    }
+
+    [Fact]
+    public async Task A_conflict_behind_returned_scripts_begins_a_round_with_a_new_timeout()
+    {
+        await SendAheadAsync(Double, Double, Double, Pause);
+        await UntilAsync(() => Executor.Waiting == 3);
+        Executor.Turn(1);
+        _fixture.Connect().Send("SET k 5\r\n");
+        Executor.TurnLast();
+        Executor.SkippedTime += _fixture.Server.Context.RequestTimeoutNanoseconds - 1_000_000;
+        Assert.Equal("+OK :2 :10 :20 :20000 20", await RunAsync("GET k"));
+    }
+
+    [Fact]
+    public async Task Scripts_whose_batches_are_sent_are_not_refused_for_lack_of_time()
+    {
+        await SendAheadAsync(Double, Double, Double, Pause);
+        await UntilAsync(() => Executor.Waiting == 3);
+        Executor.SkippedTime += _fixture.Server.Context.RequestTimeoutNanoseconds - 1_000_000;
+        Executor.TurnLast();
+        var replies = "";
+        await UntilAsync(() => (replies += _client.Received()).Contains('-', StringComparison.Ordinal) || Executor.Waiting == 3);
+        Assert.Equal("+OK\r\n", replies);
+        Assert.Equal(":2 :4 :8 :20000 8", await RunAsync("GET k"));
     }
 
     [Fact]
