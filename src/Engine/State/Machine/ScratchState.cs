@@ -68,6 +68,7 @@ public sealed class ScratchState : IDisposable
         // Large collections take their ids from the index.
         _context.Begin(++_index, time, mayWrite: false, result);
         _context.SelectPartition(_partition = _partition.Number == database ? _partition : new Partition(database, 0, default));
+        _context.ScriptTime = time;
         _context.Reply.Write(ResultStatus.Ok);
         ExpectedCommand.Run(_context, CommandTable.Find(CommandEnvelope.Kind(command))!, command[CommandEnvelope.Size..]);
         if (_context.Reply.CheckLength())

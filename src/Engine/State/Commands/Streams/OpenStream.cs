@@ -77,6 +77,9 @@ internal readonly ref struct OpenStream
 
     public StreamHead ReadHead() => Elements.TryGet(StreamNames.Head, out var value) ? StreamHead.Read(value) : default;
 
+    /// <summary>Appends the head to the result. A script gets no identity: that of a new stream is known only at the commit.</summary>
+    public void WriteHead() => (_context.ScriptTime == 0 ? ReadHead() : ReadHead() with { Identity = 0 }).Write(_context.Reply.Buffer);
+
     public StreamProgress ReadProgress(Positions entries) => new(ReadHead(), entries.Count, FirstIdOf(entries));
 
     public bool Contains(scoped ReadOnlySpan<byte> name) => _context.Meter.CountAccess() && Elements.GetLength(name) >= 0;

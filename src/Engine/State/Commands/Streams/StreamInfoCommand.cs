@@ -69,7 +69,7 @@ public readonly ref struct StreamInfoCommand : IRecordCommand<StreamInfoCommand>
             return;
         var (result, entries, groups) = (context.Reply.Buffer, stream.Entries, stream.Find(StreamNames.Groups));
         context.Collection.WriteResult(entries.Count);
-        stream.ReadHead().Write(result);
+        stream.WriteHead();
         result.WriteId(stream.FirstIdOf(entries));
         result.WriteInt64(groups.Count);
         var block = result.BeginBlock();

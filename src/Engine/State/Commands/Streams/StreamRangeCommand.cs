@@ -63,7 +63,7 @@ public readonly ref struct StreamRangeCommand : IRecordCommand<StreamRangeComman
         if (!OpenStream.TryOpen(context, Key, out var stream) || (CanSkip && stream.TrySkip()))
             return;
         var (body, result) = (context.Collection.WriteResult(stream.Entries.Count), context.Reply.Buffer);
-        stream.ReadHead().Write(result);
+        stream.WriteHead();
         var (entries, start, read) = (stream.Find(StreamNames.Entries, Range), result.Length, 0L);
         var count = entries.Take(Range.MaxCount).Count;
         if (MaxBytes == Whole)
