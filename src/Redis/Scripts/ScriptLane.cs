@@ -145,7 +145,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
                     if (!await TryRunJobsAsync(attempt, assumes).ConfigureAwait(false))
                         return;
                 }
-                catch (ScriptStopException stop) when (stop.Error is not null && attempt.Predictor.HasGuessedAtLeader)
+                catch (ScriptStopException stop) when (stop is { Error: not null, IsOutage: false } && attempt.Predictor.HasGuessedAtLeader)
                 {
                     guesses = false;
                     continue;

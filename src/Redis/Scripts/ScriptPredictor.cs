@@ -240,7 +240,11 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
     private bool TryTakeResult(PendingOperation<bool> operation)
     {
         if (operation.Status != OperationStatus.Completed)
-            return operation.Kind == OperationKind.StaleRead ? false : throw new ScriptStopException(OperationReply.DescribeFailure(operation));
+        {
+            return operation.Kind == OperationKind.StaleRead ? false
+                : throw new ScriptStopException(OperationReply.DescribeFailure(operation)) { IsOutage = true };
+        }
+
         _result.Swap(operation.Result);
         return true;
     }

@@ -261,6 +261,6 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
         });
         await turn.Task.ConfigureAwait(false);
         if (failure is not null)
-            throw new ScriptStopException(failure.ToRedisError());
+            throw new ScriptStopException(failure.ToRedisError()) { IsOutage = true };
     }
 }

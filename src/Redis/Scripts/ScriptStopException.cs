@@ -8,4 +8,7 @@ internal sealed class ScriptStopException(string? error) : Exception(error)
 
     /// <summary>True if the run has exceeded a limit. Reads of different moments can lead a correct script there.</summary>
     public bool IsLimit { get; init; }
+
+    /// <summary>True if a request has failed. That does not depend on what the script has read.</summary>
+    public bool IsOutage { get; init; }
 }

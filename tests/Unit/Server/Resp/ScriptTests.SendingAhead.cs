@@ -136,6 +136,19 @@ public sealed partial class ScriptTests
     }
 
     [Fact]
+    public async Task A_leader_without_a_majority_reports_its_outage_after_a_guess()
+    {
+        await RunAsync("SETRANGE long 19999 x");
+        (Executor.GuessedAtLeader, Executor.HasLease) = (Executor, false);
+        Executor.Fault = _ =>
+        {
+            Executor.SkippedTime += _fixture.Server.Context.RequestTimeoutNanoseconds;
+            return (OperationStatus.Unavailable, "no majority");
+        };
+        Assert.Equal("-CLUSTERDOWN no majority", await RunAsync(Pause));
+    }
+
+    [Fact]
     public async Task Scripts_that_read_each_others_times_to_live_are_not_sent_ahead()
     {
         var renew = Eval("redis.call('SET', 'k', 1, 'PX', 1000) return redis.call('PTTL', 'k')");
