@@ -116,6 +116,19 @@ public sealed class CutCommandTests
         }
     }
 
+    /// <summary>A replica with a wrong state can have such a key. An increment without it would fail the check of its whole tenant.</summary>
+    [Fact]
+    public void A_new_key_is_a_change_whatever_its_revision_and_a_moved_record_is_none()
+    {
+        using var group = CommandSample.CreateGroup();
+        var space = new Space(CommandSample.Partition, Keyspace.User);
+        group.Machine.State.Write(space, "moved"u8, new RecordHeader(1, 0), "x"u8);
+        group.Machine.Cuts.Keep(OpenCut(group), id: 7);
+        group.Machine.State.Write(space, "moved"u8, new RecordHeader(1, 0), "x"u8);
+        group.Machine.State.Write(space, "stray"u8, new RecordHeader(1, 0), "x"u8);
+        Assert.Equal("stray", Assert.Single(Read(group, OpenCut(group), space, since: 7)).Key);
+    }
+
     [Fact]
     public void A_cut_that_is_not_open_says_why()
     {
@@ -197,13 +210,14 @@ public sealed class CutCommandTests
     }
 
     /// <summary>Returns the records of a space, one in each page.</summary>
-    private static List<(string Key, RecordHeader Header, string Value)> Read(CommandDriver group, ulong cut, Space space)
+    private static List<(string Key, RecordHeader Header, string Value)> Read(CommandDriver group, ulong cut, Space space, ulong since = 0)
     {
         var found = new List<(string, RecordHeader, string)>();
         byte[]? behind = null;
         for (var more = true; more;)
         {
-            var result = new CommandResult(group.Query(new ReadCutCommand { Index = cut, Space = space, MaxBytes = 1, Behind = behind }.Encode));
+            var page = new ReadCutCommand { Index = cut, Space = space, MaxBytes = 1, Behind = behind, Since = since };
+            var result = new CommandResult(group.Query(page.Encode));
             more = ReadCutCommand.ReadResult(result, out var last, out var records);
             behind = last.ToArray();
             for (var read = new TransferredRecords(records); read.MoveNext();)

@@ -41,8 +41,8 @@ internal sealed class CutPageWriter(long time, Keyspace keyspace, uint maxBytes)
 
     /// <summary>
     /// Writes the records that have changed since an earlier cut. Compaction and snapshots move records, so a record in another place is
-    /// written only if its revision is later. Transactions that were under way at the earlier cut are the exception: their records have the
-    /// revision of the vote. All of their keys that have changed or do not exist are written.
+    /// written only if its revision is later or its key is new. Transactions that were under way at the earlier cut are the exception: their
+    /// records have the revision of the vote. All of their keys that have changed or do not exist are written.
     /// </summary>
     public void WriteChanges(OpenCut cut, IFrozenRecords changes, KeptCut since, Space space, byte[]? behind)
     {
@@ -62,7 +62,7 @@ internal sealed class CutPageWriter(long time, Keyspace keyspace, uint maxBytes)
                 key = Next();
             if (!changes.Exists || !TryReadValue(changes, out var header))
                 TransferredRecords.WriteRemoved(_records, changes.Key, _areElements);
-            else if (wasPrepared || header.Revision > revision)
+            else if (wasPrepared || header.Revision > revision || !since.Keys.Contains(space, changes.Key))
                 TransferredRecords.Write(_records, changes.Key, header, _value.Span, _areElements);
         }
 
