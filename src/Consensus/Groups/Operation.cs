@@ -233,6 +233,9 @@ public abstract class Operation
     /// <summary>Request number under which a write was forwarded; 0 in every other state.</summary>
     internal ulong ForwardedAs { get; set; }
 
+    /// <summary>Request number of an earlier copy of a write whose answer is overdue; 0 if there is none.</summary>
+    internal ulong OverdueAs { get; set; }
+
     /// <summary>When the operation began to wait in the shard's queue or at the leader, monotonic nanoseconds.</summary>
     internal long WaitsSince { get; set; }
 

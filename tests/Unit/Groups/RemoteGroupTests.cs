@@ -54,6 +54,35 @@ public sealed class RemoteGroupTests : IDisposable
         Assert.DoesNotContain(sent, command => CommandLink.IsIn(command));
     }
 
+    /// <summary>The leader declines two writes for its full disk, but stands still between the answers. The node sends both again.</summary>
+    [Theory]
+    [InlineData(true, OperationStatus.Unavailable)]
+    [InlineData(false, OperationStatus.OutcomeUnknown)]
+    public void A_write_is_refused_if_its_overdue_copy_is_declined_too(bool isDeclined, OperationStatus expected)
+    {
+        OpenSession();
+        var full = new byte[LeaderHint.Size + 1];
+        new LeaderHint(2, 9, 1_000_000) { Obstacle = RefusalKind.DiskFull }.Write(full);
+        _node.Write("a", "1", Group);
+        var first = TakeWrite().Request;
+        var write = _node.Write("b", "1", Group);
+        write.Deadline = _node.Now + 5_000_000_000;
+        var overdue = TakeWrite().Request;
+        _node.HearAnswer(2, first, ForwardAnswer.Declined, full, Group);
+        _node.Run(400);
+        // The second answer is a duplicate.
+        _node.HearAnswer(2, overdue, isDeclined ? ForwardAnswer.Declined : ForwardAnswer.Lost, full, Group);
+        _node.HearAnswer(2, overdue, ForwardAnswer.Declined, full, Group);
+        for (var round = 0; round < 300; round++)
+        {
+            _node.TakeForwards(2).ForEach(copy => _node.HearAnswer(2, copy.Request, ForwardAnswer.Declined, full, Group));
+            _node.Run(20);
+        }
+
+        Assert.Equal(expected, write.Status);
+        Assert.Equal(isDeclined, write.CompletedAt < write.Deadline);
+    }
+
     [Fact]
     public void After_many_lost_writes_the_session_catches_up_before_the_next_one()
     {

@@ -143,7 +143,11 @@ internal sealed class ClientWrites : IProposer
         if (target == 0 || (target != _group.Node && !_group.IsConnected(target)))
             return;
         if (_forwarded.AreAnswersOverdue(_group.Now))
+        {
+            _forwarded.MarkOverdue();
             _outstanding.RequeueAll(WriteState.Forwarded, static write => KindOf(write).IsOrdered());
+        }
+
         _delayed.BeginPass();
         _behindWindows = 0;
         for (var entry = _outstanding.FindFirstWaiting(); entry is not null && _outstanding.Has(WriteState.Waiting);)
@@ -185,6 +189,7 @@ internal sealed class ClientWrites : IProposer
     {
         if (_forwarded.GetWrite(request) is not { } operation)
         {
+            _forwarded.OnLateAnswer(request, answer);
             if (answer == ForwardAnswer.Done && _opening.AcceptsLateAnswer(request))
                 CompleteWithResult(_opening, result);
             return;

@@ -28,6 +28,9 @@ internal sealed class ForwardedWrites(NodeConfiguration configuration)
     private const long LongestInterruption = 250_000_000;
 
     private readonly Dictionary<ulong, Operation> _requests = [];
+
+    // Writes by the number of their overdue copy.
+    private readonly Dictionary<ulong, Operation> _overdue = [];
     private readonly TenantAmounts _tenantBytes = new();
     private long _bytes;
     private int _ordered;
@@ -38,6 +41,36 @@ internal sealed class ForwardedWrites(NodeConfiguration configuration)
     /// them after the next write that is marked as the first, and later writes would overtake them.
     /// </summary>
     public bool AreAnswersOverdue(long now) => _interruptedUntil != long.MinValue && now >= _interruptedUntil && _ordered > 0;
+
+    /// <summary>Remembers the unanswered copies of the ordered writes, which are about to be sent again.</summary>
+    public void MarkOverdue()
+    {
+        foreach (var (request, write) in _requests)
+        {
+            if (!CommandEnvelope.Kind(write.Command.Span).IsOrdered())
+                continue;
+            ForgetOverdue(write);
+            _overdue.Add(write.OverdueAs = request, write);
+        }
+    }
+
+    /// <summary>An overdue copy that the leader declines never takes effect, so its write can still end with a refusal.</summary>
+    public void OnLateAnswer(ulong request, ForwardAnswer answer)
+    {
+        if (!_overdue.TryGetValue(request, out var write))
+            return;
+        ForgetOverdue(write);
+        if (answer == ForwardAnswer.Declined)
+            write.Attempts--;
+    }
+
+    /// <summary>Call when <see cref="Operation.Attempts"/> no longer counts the earlier copies of a write.</summary>
+    public void ForgetOverdue(Operation write)
+    {
+        if (write.OverdueAs != 0)
+            _overdue.Remove(write.OverdueAs);
+        write.OverdueAs = 0;
+    }
 
     /// <summary>Returns the write with this request number, or null.</summary>
     public Operation? GetWrite(ulong request) => _requests.GetValueOrDefault(request);

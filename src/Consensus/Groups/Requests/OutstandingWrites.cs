@@ -126,6 +126,7 @@ internal sealed class OutstandingWrites(NodeConfiguration configuration, Forward
     {
         write.Sequence = 0;
         write.Attempts = 0;
+        forwarded.ForgetOverdue(write);
         if (!write.HasNewIdentity)
             _newIdentityCount++;
         write.HasNewIdentity = true;
@@ -134,6 +135,7 @@ internal sealed class OutstandingWrites(NodeConfiguration configuration, Forward
     public void Remove(Operation write)
     {
         Move(write, WriteState.None);
+        forwarded.ForgetOverdue(write);
         if (write.HasNewIdentity)
             _newIdentityCount--;
         write.HasNewIdentity = false;
