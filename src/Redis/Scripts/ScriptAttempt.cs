@@ -96,9 +96,9 @@ internal sealed class ScriptAttempt : IDisposable
             FixExpiries(call.Job, set);
         _bytes += call.Command.Length + Prediction.Size;
         if (_bytes > CommandLimits.CommandCeiling - _server.Limits.MaxWatchedBytes - (1 << 20))
-            throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Command)) { IsLimit = true };
+            throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Command));
         if (_callCount++ == CommandLimits.AccessCeiling / 2)
-            throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Accesses)) { IsLimit = true };
+            throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Accesses));
         Memory.Add(CallBytes + (2L * call.Command.Length));
         if (!isSeen && Predictor.ExpectsManyCalls && !_isLong)
             Predictor.CopyAhead(call, set);
@@ -136,6 +136,7 @@ internal sealed class ScriptAttempt : IDisposable
     public int RemoveSucceeded(out bool hasFailed) => _commit.RemoveSucceeded(out hasFailed);
 
     /// <summary>Replaces the commit of a run that has not ended. True if its reads of the stored state may belong to different moments.</summary>
+    /// <exception cref="ScriptStopException">The check has got no answer.</exception>
     public async ValueTask<bool> HasChangedReadsAsync()
     {
         // A loop repeats its reads. Nothing is committed, so a collision of hashes does no harm to the data.
@@ -144,8 +145,12 @@ internal sealed class ScriptAttempt : IDisposable
             || !seen.Add((call.Database, BytesComparer.Instance.GetHashCode(call.Command), call.Prediction)));
         _retry.Release();
         var check = new ScriptCommit(_server.Executor, [], _retry, Deadline);
-        return _calls.Count > 1 && check.TryAdd(_calls, ScriptKeys.NoJob)
-            && (await SendAsync(check).ConfigureAwait(false))[0].Outcome is { Mispredicted: not null } or { IsDeferred: true };
+        if (_calls.Count == 0 || !check.TryAdd(_calls, ScriptKeys.NoJob))
+            return false;
+        var batch = (await SendAsync(check).ConfigureAwait(false))[0];
+        if (batch.Status != OperationStatus.Completed && batch.Outcome.Error is { } error)
+            throw new ScriptStopException(batch.Outcome.IsRefused ? error : $"TRYAGAIN {batch.Reason}") { IsFinal = true };
+        return batch.Outcome is { Mispredicted: not null } or { IsDeferred: true };
     }
 
     /// <summary>Commits the jobs that have ended, and returns the batches that are not removed, with their outcomes.</summary>

@@ -102,14 +102,14 @@ internal sealed partial class ScriptHost(ScriptService service, ScriptAttempt at
         if (result.End != ScriptEnd.ExceededLimit)
             return result.Reply;
         _job.RequireLongRun();
-        throw new ScriptStopException(Encoding.Latin1.GetString(result.Reply.AsSpan(1..^2))) { IsLimit = true };
+        throw new ScriptStopException(Encoding.Latin1.GetString(result.Reply.AsSpan(1..^2)));
     }
 
     private Task PaceAsync()
     {
         var now = service.Server.Executor.Now;
         if (now >= attempt.Deadline)
-            throw new ScriptStopException(ScriptAttempt.TimedOut);
+            throw new ScriptStopException(ScriptAttempt.TimedOut) { IsFinal = true };
         if (_job.Calls > ShortCalls || now - _began > ShortRun)
             _job.RequireLongRun();
         if (now - _sliceBegan < Slice)

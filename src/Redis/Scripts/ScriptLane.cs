@@ -25,7 +25,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
     /// <summary>After so many conflicts, the mispredicted job leaves the lane. It may never succeed, and the other jobs would fail with it.</summary>
     private const int MaxSharedConflicts = 8;
 
-    /// <summary>Maximum number of runs in a round that exceed a limit while their keys change.</summary>
+    /// <summary>Maximum number of runs in a round that are stopped, for example at a limit, while their keys change.</summary>
     private const int MaxOverruns = 3;
 
     /// <summary>After a conflict, so many rounds of its clients reserve before their first attempt, which would probably fail otherwise.</summary>
@@ -145,13 +145,12 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
                     if (!await TryRunJobsAsync(attempt, assumes).ConfigureAwait(false))
                         return;
                 }
-                catch (ScriptStopException stop) when (stop is { Error: not null, IsOutage: false } && attempt.Predictor.HasGuessedAtLeader)
+                catch (ScriptStopException stop) when (stop is { Error: not null, IsFinal: false })
                 {
+                    // The check leaves out the results of writes, so these must at least come from a committed state.
                     guesses = false;
-                    continue;
-                }
-                catch (ScriptStopException stop) when (stop.IsLimit)
-                {
+                    if (attempt.Predictor.HasGuessedAtLeader)
+                        continue;
                     if (!await attempt.HasChangedReadsAsync().ConfigureAwait(false))
                         throw;
                     if (++overruns == MaxOverruns)
@@ -271,7 +270,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         var run = host.RunAsync(job, killed.Token).AsTask();
         await run.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (Interlocked.Exchange(ref _kill, null) is null)
-            throw new ScriptStopException("ERR Script killed by user with SCRIPT KILL; nothing was changed");
+            throw new ScriptStopException("ERR Script killed by user with SCRIPT KILL; nothing was changed") { IsFinal = true };
         await run.ConfigureAwait(false);
     }
 

@@ -39,7 +39,7 @@ internal sealed class ScriptMemory(RequestMemory account, string tenant) : IDisp
     public void Add(long bytes)
     {
         if (!TryAdd(bytes))
-            throw new ScriptStopException(Refusal) { IsLimit = true };
+            throw new ScriptStopException(Refusal);
     }
 
     /// <summary>Makes room for buffers that the next call reuses.</summary>

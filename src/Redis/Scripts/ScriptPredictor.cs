@@ -242,7 +242,7 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
         if (operation.Status != OperationStatus.Completed)
         {
             return operation.Kind == OperationKind.StaleRead ? false
-                : throw new ScriptStopException(OperationReply.DescribeFailure(operation)) { IsOutage = true };
+                : throw new ScriptStopException(OperationReply.DescribeFailure(operation)) { IsFinal = true };
         }
 
         _result.Swap(operation.Result);

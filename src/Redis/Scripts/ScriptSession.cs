@@ -87,7 +87,11 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
             return _reply.Memory;
         // Such a command may be the condition of its EXEC, as LOCK.WITH is.
         if (error == NotAllowed && step.Script is null)
-            throw new ScriptStopException($"EXECABORT '{step.Command.Name}' cannot be in a transaction with a script; nothing was changed");
+        {
+            var abort = $"EXECABORT '{step.Command.Name}' cannot be in a transaction with a script; nothing was changed";
+            throw new ScriptStopException(abort) { IsFinal = true };
+        }
+
         _session.Writer.Error(error);
         return _reply.Memory;
     }
@@ -237,7 +241,7 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
 
         var bytes = (long)_operation.Result.Length + result.Length;
         if (bytes > CommandLimits.ResultCeiling)
-            throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Result)) { IsLimit = true };
+            throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Result));
         attempt.Memory.AddTemporary((4 * bytes) + _operation.StepBytes + (_operation.Plan.WorkBytes?.Invoke(bytes) ?? 0));
         if (_operation.Plan.IsBatch)
             _operation.Result.WriteUInt32((uint)result.Length);
@@ -261,6 +265,6 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
         });
         await turn.Task.ConfigureAwait(false);
         if (failure is not null)
-            throw new ScriptStopException(failure.ToRedisError()) { IsOutage = true };
+            throw new ScriptStopException(failure.ToRedisError()) { IsFinal = true };
     }
 }

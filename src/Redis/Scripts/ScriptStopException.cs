@@ -6,9 +6,9 @@ internal sealed class ScriptStopException(string? error) : Exception(error)
 {
     public string? Error { get; } = error;
 
-    /// <summary>True if the run has exceeded a limit. Reads of different moments can lead a correct script there.</summary>
-    public bool IsLimit { get; init; }
-
-    /// <summary>True if a request has failed. That does not depend on what the script has read.</summary>
-    public bool IsOutage { get; init; }
+    /// <summary>
+    /// True if the error holds whatever the script has read, as that of an outage does. Any other error needs a check of the reads, because
+    /// values of different moments can lead a correct script there.
+    /// </summary>
+    public bool IsFinal { get; init; }
 }

@@ -235,6 +235,34 @@ public sealed partial class ScriptTests : IDisposable
         Assert.Matches(expected, await RunAsync("GET runs"));
     }
 
+    /// <summary>Another client replaces the stream after the script has read the flag. No single state leads the script to an error.</summary>
+    [Fact]
+    public async Task A_failed_command_with_several_parts_is_reported_only_after_consistent_reads()
+    {
+        await RunAsync("SET flag stream / XGROUP CREATE k g 0 MKSTREAM");
+        Executor.HasLease = false;
+        await BeginAsync(Eval("redis.call('DBSIZE') local flag = redis.call('GET', 'flag') "
+            + "if flag == 'stream' then redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'k', 'k', '>', '>') end return flag"));
+        for (var i = 0; i < 2; i++)
+        {
+            Executor.TurnLast();
+            await UntilAsync(() => Executor.Waiting == 1);
+        }
+
+        _fixture.Connect().Send("MSET flag text k x\r\n");
+        Executor.TurnLast();
+        Assert.Equal("text", await RunAsync(""));
+    }
+
+    [Theory]
+    [InlineData(OperationStatus.Unavailable, "-CLUSTERDOWN lost")]
+    [InlineData(OperationStatus.OutcomeUnknown, "-TRYAGAIN lost")]
+    public async Task A_limit_is_not_reported_if_the_check_of_its_reads_gets_no_answer(OperationStatus status, string expected)
+    {
+        Executor.Fault = _ => (status, "lost");
+        Assert.Equal(expected, await RunAsync(Eval("redis.call('GET', 'a') string.rep('x', 1e8)")));
+    }
+
     [Fact]
     public async Task The_time_of_a_short_run_counts_against_the_quota()
     {
