@@ -302,6 +302,30 @@ public sealed class RestoreWithClientsTests : IDisposable
         Assert.StartsWith("The backup has no tenant users.", refusal.Message, StringComparison.Ordinal);
     }
 
+    /// <summary>A recovery after the backup has lifted all tenants above the highest revision of any.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_restore_of_one_tenant_begins_above_the_revisions_of_the_others(bool isFilteredBySender)
+    {
+        const ulong ahead = 1UL << 52;
+        var backup = new MemoryBackup();
+        backup.Put(backup.Add("default", null, ahead), "k", "v");
+        backup.Put(backup.Add("orders", RecordOf(2)), "k", "v");
+        var bytes = await backup.WriteAsync();
+        if (isFilteredBySender)
+        {
+            using var chain = await BackupChain.OpenAsync(new MemoryStream(bytes), "the backup", null, default);
+            using var filtered = new MemoryStream();
+            await chain.CopyToAsync(filtered, ["orders"], null, default);
+            bytes = filtered.ToArray();
+        }
+
+        await new ClusterRestore(_groups, _tenants.Parts, TimeSpan.FromSeconds(5))
+            .RunAsync(new MemoryStream(bytes), new RestoreOptions { Tenants = ["orders"] }, default);
+        Assert.True((await _tenants.Open("orders").PutAsync("later", "v")).Revision > ahead + (1UL << 40));
+    }
+
     /// <summary>The lost cluster went on after its last backup. Each cluster here has a backup of the one before.</summary>
     [Fact]
     public async Task Fencing_tokens_of_a_restored_cluster_exceed_all_that_the_lost_one_can_have_given()

@@ -100,6 +100,7 @@ internal sealed class BackupChain : IDisposable
             Previous = null,
             Encryption = null,
             IsPartial = Header.IsPartial || tenants.Count > 0,
+            HighestRevision = Header.FindHighestRevision(Tenants),
             ExpectedBytes = _files[0].Reader.Header.ExpectedBytes,
         };
         using var writer = await BackupWriter.BeginAsync(destination, header, chosen, master, cancellationToken).ConfigureAwait(false);

@@ -46,11 +46,18 @@ internal sealed record BackupHeader : CatalogueObject
     /// <summary>True if the backup contains chosen tenants only.</summary>
     public bool IsPartial { get; init; }
 
+    /// <summary>Highest revision of all tenants, also of those that a partial backup lacks; 0 in backups of earlier programs.</summary>
+    public ulong HighestRevision { get; init; }
+
     /// <summary>Groups that were given up, and whose partitions the backup lacks; null if it lacks none.</summary>
     public IReadOnlyList<uint>? LostGroups { get; init; }
 
     /// <summary>Key of the pieces; null if they are not encrypted.</summary>
     public BackupEncryption? Encryption { get; init; }
+
+    /// <summary>Returns the highest revision of which the header or the backup's tenants tell.</summary>
+    public ulong FindHighestRevision(IEnumerable<BackupTenant> tenants) =>
+        tenants.SelectMany(static tenant => tenant.Partitions).Select(static partition => partition.Revision).Append(HighestRevision).Max();
 }
 
 /// <summary>How the pieces of a backup are encrypted. The master key alone opens them.</summary>

@@ -109,7 +109,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
                     Revision = target.Replaced is null ? null : revision,
                 })));
             await LoadAsync(backup, loads, options, reporter, renewal.Token).ConfigureAwait(false);
-            var last = await ActivateAsync(loads, backup.Header, options, reporter, renewal.Token).ConfigureAwait(false);
+            var last = await ActivateAsync(loads, backup, options, reporter, renewal.Token).ConfigureAwait(false);
             // A renewal would delay the commit.
             await renewal.StopAsync().ConfigureAwait(false);
             isCommitting = true;
@@ -282,17 +282,16 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
 
     /// <summary>Activates all partitions but the default one. Returns the revision above which the new tenants begin.</summary>
     private async Task<ulong> ActivateAsync(
-        List<TenantLoad> loads, BackupHeader backup, RestoreOptions options, RestoreReporter reporter, CancellationToken cancellationToken)
+        List<TenantLoad> loads, BackupReader backup, RestoreOptions options, RestoreReporter reporter, CancellationToken cancellationToken)
     {
         var last = await FindLastRevisionAsync(reporter, cancellationToken).ConfigureAwait(false);
         // The lost cluster can itself have been restored or recovered since the backup, which has added the same margin. The backup's age
-        // and the date put this restore above that one.
+        // and the date put this restore above that one. Tenants that are not restored count too: a jump begins at the highest revision of all.
         var now = Clock.GetUtcNow().ToUnixTimeMilliseconds();
-        var aged = loads.SelectMany(load => load.Source.Partitions).Max(p => p.Revision)
-            + Partition.RevisionAt(now - backup.Time.ToUnixTimeMilliseconds());
+        var aged = backup.Header.FindHighestRevision(backup.Tenants) + Partition.RevisionAt(now - backup.Header.Time.ToUnixTimeMilliseconds());
         last = Math.Max(last + RevisionMargin, Math.Max(aged, Partition.RevisionAt(now)) + TenantPartitions.MarginAfterLoss);
         last = Math.Max(last, loads.SelectMany(load => load.Imports).Max(import => import.Revision) ?? 0);
-        if (backup.Needs >= FeatureLevel.Of(CommandKind.RestoreDates))
+        if (backup.Header.Needs >= FeatureLevel.Of(CommandKind.RestoreDates))
         {
             await ForEachAsync(
                 loads.SelectMany(load => load.Imports),
