@@ -173,7 +173,7 @@ internal sealed class MemoryCuts(TimeProvider clock) : IClusterCuts
             var before = default(SortedDictionary<RecordName, MemoryRecord>);
             lock (cuts._gate)
             {
-                if (cursor.Since is { } since && (!since.Partitions.Contains(partition)
+                if (cursor.Since is { } since && (!since.Partitions.ContainsKey(partition)
                     || !cuts._kept.TryGetValue(since.Id, out var kept) || !kept.TryGetValue(partition, out before)))
                     return new(CutPage.ChangesUnknown);
             }

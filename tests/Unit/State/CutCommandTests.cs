@@ -129,6 +129,24 @@ public sealed class CutCommandTests
         Assert.Equal("stray", Assert.Single(Read(group, OpenCut(group), space, since: 7)).Key);
     }
 
+    [Theory]
+    [InlineData(0, 0, ResultStatus.Ok)]
+    [InlineData(1, 0, ResultStatus.Compacted)]
+    [InlineData(0, 1, ResultStatus.NotFound)]
+    public void A_replica_continues_only_a_backup_of_its_own_state(ulong earlierError, ulong presentError, ResultStatus expected)
+    {
+        using var group = CommandSample.CreateGroup();
+        group.Machine.Cuts.Keep(OpenCut(group), id: 7);
+        var earlier = group.Machine.PresentState.Hash;
+        var cut = OpenCut(group);
+        var read = new ReadCutCommand
+        {
+            Index = cut, Space = new Space(CommandSample.Partition, Keyspace.User), MaxBytes = 1, Since = 7,
+            Hash = group.Machine.PresentState.Hash ^ presentError, SinceHash = earlier ^ earlierError,
+        };
+        Assert.Equal(expected, new CommandResult(group.Query(read.Encode)).Status);
+    }
+
     [Fact]
     public void A_cut_that_is_not_open_says_why()
     {

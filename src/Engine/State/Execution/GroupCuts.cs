@@ -17,6 +17,9 @@ namespace RaftKv.Engine.State.Execution;
 /// </remarks>
 public sealed class GroupCuts
 {
+    /// <summary>Feature level from which a cut has the record of its <see cref="StateHash"/>, and its readers name that hash.</summary>
+    public const int HashLevel = 5;
+
     /// <summary>Maximum number of cuts that can be resumed. More are only possible if coordinators fail.</summary>
     private const int MaxToResume = 16;
 
@@ -49,11 +52,20 @@ public sealed class GroupCuts
 
     private static ReadOnlySpan<byte> Key => "cuts"u8;
 
+    /// <summary>Key of the group's own record with its state hash.</summary>
+    public static ReadOnlySpan<byte> HashKey => StateHash.Key;
+
+    /// <inheritdoc cref="StateHash.ValueOf"/>
+    public static ulong ReadHash(ReadOnlySpan<byte> record) => StateHash.ValueOf(record);
+
     /// <summary>Opens the cut of the last applied entry on this replica.</summary>
     public void Begin()
     {
         _context.Prepared.Save();
-        _open[_state.Applied.Index] = new OpenCut(_state.Freeze(), _partitions.All);
+        var hasHash = _context.GroupLevel.Value >= HashLevel;
+        if (hasHash)
+            _context.Hash.Save();
+        _open[_state.Applied.Index] = new OpenCut(_state.Freeze(), _partitions.All, hasHash ? _context.Hash.Value : 0);
     }
 
     /// <summary>Ends a cut on this replica. Does nothing if it is not open.</summary>
@@ -162,7 +174,8 @@ public enum CutEnd : byte
 
 /// <summary>A group's state at a cut.</summary>
 /// <param name="Partitions">The partitions that the group served, had released or was receiving.</param>
-internal sealed record OpenCut(IFrozenState State, IReadOnlyDictionary<uint, Partition> Partitions);
+/// <param name="Hash">This replica's <see cref="StateHash"/>; 0 below <see cref="GroupCuts.HashLevel"/>.</param>
+internal sealed record OpenCut(IFrozenState State, IReadOnlyDictionary<uint, Partition> Partitions, ulong Hash);
 
 /// <summary>The keys of an ended cut, and what is needed to find changes since then.</summary>
 internal sealed class KeptCut(ulong id, OpenCut cut)
@@ -171,6 +184,8 @@ internal sealed class KeptCut(ulong id, OpenCut cut)
     private readonly List<(Space Space, byte[] Key)> _prepared = ReadPrepared(cut.State);
 
     public ulong Id => id;
+
+    public ulong Hash => cut.Hash;
 
     public IFrozenKeys Keys { get; } = cut.State.Keys;
 

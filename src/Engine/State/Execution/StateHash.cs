@@ -40,7 +40,10 @@ internal sealed class StateHash(IGroupState state)
     /// <summary>Index up to which the replicas are known to be equal.</summary>
     private ulong ComparedAt { get; set; }
 
-    private static ReadOnlySpan<byte> Key => "state-hash"u8;
+    public static ReadOnlySpan<byte> Key => "state-hash"u8;
+
+    /// <summary>Returns the hash in a stored record.</summary>
+    public static ulong ValueOf(ReadOnlySpan<byte> record) => BinaryPrimitives.ReadUInt64LittleEndian(record[8..]);
 
     /// <summary>Adds an applied entry to the hash.</summary>
     /// <param name="written">Hash of the records that the entry has written; 0 for none.</param>

@@ -58,13 +58,13 @@ internal sealed class ClusterCut : IClusterCut
         // No group serves an empty partition that a restore has taken. It can have had keys at the earlier cut.
         if (_catalogue.GroupOf(partition) is not { } group)
             return cursor.Since is null ? CutPage.Last : CutPage.ChangesUnknown;
-        if (cursor.Since is { } since && !since.Partitions.Contains(partition))
+        if (cursor.Since is { } since && !since.Partitions.ContainsKey(partition))
             return CutPage.ChangesUnknown;
         for (var length = into.Length; ;)
         {
             var space = new Space(partition, cursor.IsAtElements ? Keyspace.Elements : Keyspace.User);
             using var buffer = new PooledBuffer();
-            var page = await _state.ReadAsync(group.Number, space, cursor.Behind, cursor.Since?.Id ?? 0, maxBytes, buffer, cancellationToken)
+            var page = await _state.ReadAsync(group.Number, space, cursor.Behind, cursor.Since, maxBytes, buffer, cancellationToken)
                 .ConfigureAwait(false);
             if (page.AreChangesUnknown)
                 return CutPage.ChangesUnknown;

@@ -130,6 +130,7 @@ internal sealed class CutCatalogue(IReadOnlyList<GroupAtCut> groups, Func<uint, 
         return new CutPartition(partition.Number, partition.Revision, group.LogTime, partition.Keys, partition.Bytes, partition.Guards)
         {
             WallLead = group.WallLead,
+            StateHash = group.StateHash,
         };
     }
 }

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
@@ -22,6 +23,9 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
 
     private readonly GroupRequests _reads = new(executor, TimeSpan.FromSeconds(30));
     private readonly GroupRequests _updates = new(executor, TimeSpan.FromSeconds(5));
+
+    // Several replicas can answer for a group, and one may have a wrong state. All pages come from states with these hashes.
+    private readonly ConcurrentDictionary<uint, ulong> _hashes = new();
     private long _renewedAt = time.UtcTicks;
 
     public IOperationExecutor Executor => executor;
@@ -59,9 +63,13 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
                 var level = await ReadLevelAsync(group, cancellationToken).ConfigureAwait(false);
                 var lead = level < FeatureLevel.Of(CommandKind.SetWallLead) ? null
                     : await ReadSystemRecordAsync(group, SetWallLeadCommand.RecordKey.ToArray(), cancellationToken).ConfigureAwait(false);
+                if (level >= GroupCuts.HashLevel
+                    && await ReadSystemRecordAsync(group, GroupCuts.HashKey.ToArray(), cancellationToken).ConfigureAwait(false) is { } hash)
+                    _hashes[group] = GroupCuts.ReadHash(hash);
                 return new GroupAtCut(group, level, logTime, transactions > 0, found)
                 {
                     WallLead = lead is { Length: sizeof(long) } ? BinaryPrimitives.ReadInt64LittleEndian(lead) : 0,
+                    StateHash = _hashes.GetValueOrDefault(group),
                 };
             }
 
@@ -79,17 +87,17 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
     {
         using var buffer = new PooledBuffer();
         // The record is the first one behind a prefix of its key.
-        var page = await ReadAsync(group, Keyspace.System, key[..^1], since: 0, maxBytes: 1, buffer, cancellationToken).ConfigureAwait(false);
+        var page = await ReadAsync(group, Keyspace.System, key[..^1], since: null, maxBytes: 1, buffer, cancellationToken).ConfigureAwait(false);
         var record = new TransferredRecords(page.Records);
         return record.MoveNext() && record.Key.SequenceEqual(key) ? record.Value.ToArray() : null;
     }
 
     /// <summary>
-    /// Returns the records of a space behind a key; null begins with the first one. If <paramref name="since"/> is the number of an earlier cut,
+    /// Returns the records of a space behind a key; null begins with the first one. If <paramref name="since"/> is an earlier cut,
     /// only the changes since then. The page is valid until <paramref name="buffer"/> changes.
     /// </summary>
     public async Task<CutRecords> ReadAsync(
-        uint group, Space space, byte[]? behind, ulong since, int maxBytes, PooledBuffer buffer, CancellationToken cancellationToken)
+        uint group, Space space, byte[]? behind, EarlierCut? since, int maxBytes, PooledBuffer buffer, CancellationToken cancellationToken)
     {
         await RenewAsync(cancellationToken).ConfigureAwait(false);
         // A read of this node's replica needs no leader: the frozen state never changes.
@@ -100,7 +108,8 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
 
         void Encode(PooledBuffer into) => new ReadCutCommand
         {
-            Index = indexes[group], Space = space, MaxBytes = (uint)Math.Max(maxBytes, 1), Since = since, Behind = behind,
+            Index = indexes[group], Space = space, MaxBytes = (uint)Math.Max(maxBytes, 1), Since = since?.Id ?? 0, Behind = behind,
+            Hash = _hashes.GetValueOrDefault(group), SinceHash = since?.Partitions[space.Partition] ?? 0,
         }.Encode(into);
     }
 
@@ -121,7 +130,7 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
         for (byte[]? behind = null; ;)
         {
             using var buffer = new PooledBuffer();
-            var page = await ReadAsync(group, space, behind, since: 0, 1 << 20, buffer, cancellationToken).ConfigureAwait(false);
+            var page = await ReadAsync(group, space, behind, since: null, 1 << 20, buffer, cancellationToken).ConfigureAwait(false);
             var records = new TransferredRecords(page.Records) { AllowsAnyLength = true };
             while (records.MoveNext())
                 found.Add(convert(records));
@@ -180,6 +189,9 @@ internal sealed record GroupAtCut(uint Number, int Level, long LogTime, bool Has
 {
     /// <inheritdoc cref="CutPartition.WallLead"/>
     public long WallLead { get; init; }
+
+    /// <inheritdoc cref="CutPartition.StateHash"/>
+    public ulong StateHash { get; init; }
 }
 
 /// <summary>A page of records of a cut. It is empty if the changes since the earlier cut are not known.</summary>

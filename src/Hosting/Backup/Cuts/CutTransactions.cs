@@ -141,7 +141,7 @@ internal sealed class CutTransactions(CutState state)
         // Twice the values leaves room for keys and headers.
         var bytes = 2 * writes.Skip(first).TakeWhile(w => w.Vote == vote).Sum(w => w.Unread?.Length ?? 0);
         using var buffer = new PooledBuffer();
-        var page = await state.ReadAsync(vote.Group, Keyspace.Prepared, behind, since: 0, bytes, buffer, cancellationToken).ConfigureAwait(false);
+        var page = await state.ReadAsync(vote.Group, Keyspace.Prepared, behind, since: null, bytes, buffer, cancellationToken).ConfigureAwait(false);
         var records = new TransferredRecords(page.Records) { AllowsAnyLength = true };
         for (var i = first; i < writes.Count && records.MoveNext(); i++)
         {

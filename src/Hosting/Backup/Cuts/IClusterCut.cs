@@ -94,6 +94,9 @@ internal sealed record CutPartition(uint Number, ulong Revision, long LogTime, l
     /// <summary>Milliseconds by which the group's date is ahead of its log time.</summary>
     public long WallLead { get; init; }
 
+    /// <summary>Hash of the group's state on the replicas that are read; 0 below feature level 5.</summary>
+    public ulong StateHash { get; init; }
+
     /// <summary>The group of the partition if that is given up, so that the cut has no records of it; otherwise 0.</summary>
     public uint LostGroup { get; init; }
 }
@@ -101,13 +104,13 @@ internal sealed record CutPartition(uint Number, ulong Revision, long LogTime, l
 /// <summary>A cut whose keys are kept: see <see cref="IClusterCut.KeepKeys"/>.</summary>
 /// <param name="Id">Its number.</param>
 /// <param name="Partitions">
-/// The partitions that its tenants had. A restore fills others before a tenant has them: their groups know the changes since the cut, but no request
-/// has read their records.
+/// The partitions that its tenants had, each with its <see cref="CutPartition.StateHash"/>. A restore fills others before a tenant has them: their
+/// groups know the changes since the cut, but no request has read their records.
 /// </param>
-internal sealed record EarlierCut(ulong Id, IReadOnlySet<uint> Partitions)
+internal sealed record EarlierCut(ulong Id, IReadOnlyDictionary<uint, ulong> Partitions)
 {
     public EarlierCut(IClusterCut cut)
-        : this(cut.Id, cut.Tenants.SelectMany(t => t.Partitions).Select(p => p.Number).ToHashSet())
+        : this(cut.Id, cut.Tenants.SelectMany(t => t.Partitions).ToDictionary(p => p.Number, p => p.StateHash))
     {
     }
 }

@@ -68,6 +68,8 @@ public sealed class ClusterCutTests
         Assert.True(await second.AddToAsync(copy, 0, first));
         Assert.Equal(await second.ReadAsync("default"), copy);
         Assert.False(await second.AddToAsync(copy, 0, since: first with { Id = 1 }));
+        // The earlier records came from a replica with a wrong state.
+        Assert.False(await second.AddToAsync(copy, 0, since: first with { Partitions = first.Partitions.ToDictionary(p => p.Key, p => ~p.Value) }));
     }
 
     /// <summary>The groups of a restore serve its partitions a moment before the catalogue names their tenant.</summary>

@@ -12,7 +12,8 @@ namespace RaftKv.Engine.State.Commands.Cuts;
 /// (<see cref="TransferredRecords"/>). NotFound and the reason (1, <see cref="CutEnd"/>) if this replica does not have the cut open. Compacted if it
 /// does not know the changes since the earlier cut.
 /// Body: log index of the cut (8), partition (4), keyspace (1), maximum bytes of records (4), number of an earlier cut to return only changes
-/// since then or 0 (8), whether the page starts behind a key (1), and that key (length, bytes) if so.
+/// since then or 0 (8), whether the page starts behind a key (1), and that key (length, bytes) if so. From level 5 on, <see cref="Hash"/> (8) and
+/// <see cref="SinceHash"/> (8) can follow.
 /// </summary>
 public readonly record struct ReadCutCommand
 {
@@ -34,6 +35,12 @@ public readonly record struct ReadCutCommand
     /// <summary>The last key of the previous page; null for the first page.</summary>
     public byte[]? Behind { get; init; }
 
+    /// <summary>The state hash that the replica must have had at the cut; 0 for no check of either hash.</summary>
+    public ulong Hash { get; init; }
+
+    /// <summary>The hash of the state that was read at the earlier cut. A replica that had another one does not know the changes.</summary>
+    public ulong SinceHash { get; init; }
+
     public void Encode(PooledBuffer into)
     {
         into.WriteEnvelope(CommandKind.ReadCut);
@@ -45,6 +52,10 @@ public readonly record struct ReadCutCommand
         into.WriteByte(Behind is null ? (byte)0 : (byte)1);
         if (Behind is not null)
             into.WriteBytes(Behind);
+        if (Hash == 0)
+            return;
+        into.WriteUInt64(Hash);
+        into.WriteUInt64(SinceHash);
     }
 
     /// <summary>Reads a result that is Ok.</summary>
@@ -62,7 +73,7 @@ public readonly record struct ReadCutCommand
     {
         if (!TryRead(body, out var command))
             return;
-        if (cuts.Find(command.Index) is { } cut)
+        if (cuts.Find(command.Index) is { } cut && (command.Hash == 0 || command.Hash == cut.Hash))
             command.Complete(cuts, cut, result);
         else
             ReplaceByEnd(cuts, command.Index, result);
@@ -93,12 +104,15 @@ public readonly record struct ReadCutCommand
         var behind = default(ReadOnlySpan<byte>);
         if (!reader.TryReadUInt64(out var index) || !reader.TryReadUInt32(out var partition) || !reader.TryReadByte(out var keyspace)
             || !reader.TryReadUInt32(out var maxBytes) || !reader.TryReadUInt64(out var since) || !reader.TryReadByte(out var isNext) || isNext > 1
-            || (isNext == 1 && !reader.TryReadBytes(out behind)) || !reader.AtEnd)
+            || (isNext == 1 && !reader.TryReadBytes(out behind)))
+            return false;
+        var (hash, sinceHash) = (0UL, 0UL);
+        if (!reader.AtEnd && !(reader.TryReadUInt64(out hash) && reader.TryReadUInt64(out sinceHash) && reader.AtEnd))
             return false;
         command = new ReadCutCommand
         {
             Index = index, Space = new Space(partition, (Keyspace)keyspace), MaxBytes = Math.Min(maxBytes, PageCeiling), Since = since,
-            Behind = isNext == 1 ? behind.ToArray() : null,
+            Behind = isNext == 1 ? behind.ToArray() : null, Hash = hash, SinceHash = sinceHash,
         };
         return true;
     }
@@ -115,7 +129,7 @@ public readonly record struct ReadCutCommand
     private void Complete(GroupCuts cuts, OpenCut cut, PooledBuffer result)
     {
         var since = Since == 0 ? null : cuts.FindKept(Since);
-        if (Since != 0 && (since is null || !since.Covers(cut, Space.Partition)))
+        if (Since != 0 && (since is null || (Hash != 0 && since.Hash != SinceHash) || !since.Covers(cut, Space.Partition)))
         {
             result.WritableSpan[0] = (byte)ResultStatus.Compacted;
             return;
