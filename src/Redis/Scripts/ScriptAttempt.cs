@@ -135,22 +135,28 @@ internal sealed class ScriptAttempt : IDisposable
     /// <inheritdoc cref="ScriptCommit.RemoveSucceeded"/>
     public int RemoveSucceeded(out bool hasFailed) => _commit.RemoveSucceeded(out hasFailed);
 
-    /// <summary>Replaces the commit of a run that has not ended. True if its reads of the stored state may belong to different moments.</summary>
+    /// <summary>Replaces the commit of a run that has not ended: checks its watched keys, and its reads of the stored state.</summary>
     /// <exception cref="ScriptStopException">The check has got no answer.</exception>
-    public async ValueTask<bool> HasChangedReadsAsync()
+    public async ValueTask<CommitOutcome> CheckReadsAsync(WatchedRevision[] watched)
     {
+        // The call that has stopped the run is counted, but not listed.
+        var hasSeenMore = _callCount > _calls.Count || _calls.Exists(static call => (call.IsWrite || call.FollowsWrite) && !call.IsAssumed);
         // A loop repeats its reads. Nothing is committed, so a collision of hashes does no harm to the data.
         var seen = new HashSet<(int, int, Prediction)>();
         _calls.RemoveAll(call => call.IsWrite || call.FollowsWrite
             || !seen.Add((call.Database, BytesComparer.Instance.GetHashCode(call.Command), call.Prediction)));
+        // A single read belongs to one moment, however often its key changes.
+        if (_calls.Count == 1 && !hasSeenMore)
+            _calls.Clear();
         _retry.Release();
-        var check = new ScriptCommit(_server.Executor, [], _retry, Deadline);
-        if (_calls.Count == 0 || !check.TryAdd(_calls, ScriptKeys.NoJob))
-            return false;
+        var check = new ScriptCommit(_server.Executor, watched, _retry, Deadline);
+        if (_calls.Count + watched.Length == 0 || !check.TryAdd(_calls, ScriptKeys.NoJob))
+            return default;
         var batch = (await SendAsync(check).ConfigureAwait(false))[0];
-        if (batch.Status != OperationStatus.Completed && batch.Outcome.Error is { } error)
+        // The reads of a large run can be the reason for both its end and a refusal of the check.
+        if (batch.Status != OperationStatus.Completed && _bytes < SharedBytes && batch.Outcome.Error is { } error)
             throw new ScriptStopException(batch.Outcome.IsRefused ? error : $"TRYAGAIN {batch.Reason}") { IsFinal = true };
-        return batch.Outcome is { Mispredicted: not null } or { IsDeferred: true };
+        return batch.Outcome;
     }
 
     /// <summary>Commits the jobs that have ended, and returns the batches that are not removed, with their outcomes.</summary>

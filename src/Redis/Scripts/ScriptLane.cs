@@ -137,6 +137,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         for (var (conflicts, overruns, assumes, guesses) = (0, 0, true, true); ; conflicts++)
         {
             TransactionFootprint? footprint;
+            var began = retry.Elapsed;
             _busyRounds = Math.Max(0, first.Client.BusyRounds - 1);
             using (var attempt = new ScriptAttempt(server, first, retry, trustsReplica: conflicts < ManyConflicts, guessesAtLeader: guesses))
             {
@@ -151,9 +152,17 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
                     guesses = false;
                     if (attempt.Predictor.HasGuessedAtLeader)
                         continue;
-                    if (!await attempt.HasChangedReadsAsync().ConfigureAwait(false))
+                    var check = await attempt.CheckReadsAsync(first.Watched).ConfigureAwait(false);
+                    if (check.HasWatchFailed)
+                    {
+                        _running.Add(first);
+                        first.ReplaceReply().NullArray();
+                        return;
+                    }
+
+                    if (check is { Mispredicted: null, IsDeferred: false })
                         throw;
-                    if (++overruns == MaxOverruns)
+                    if (++overruns == MaxOverruns || retry.LeftUntilCommit < retry.Elapsed - began)
                         throw new ScriptStopException($"TRYAGAIN other clients changed the keys in each run, and the last ended with: {stop.Error}");
                     // The loop may be endless, so its next run reserves no keys.
                     await retry.WaitAsync(default, footprint: null, CancellationToken.None).ConfigureAwait(false);

@@ -69,14 +69,18 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
         {
             isSeen = isSeen || _operation.Plan.Steps is not null || !_calls.TrueForAll(CanAssume);
             BeginResult();
-            foreach (var call in _calls)
+            var first = _job.FailedParts?.GetValueOrDefault(_job.Calls) is { } failed && failed < _calls.Count ? failed : 0;
+            isSeen |= first > 0;
+            for (var part = first; part < _calls.Count && error is null; part++)
             {
-                await attempt.AddAsync(call, isSeen).ConfigureAwait(false);
-                if (isSeen)
-                    AddResult(call, attempt.Predictor.Result);
+                await attempt.AddAsync(_calls[part], isSeen).ConfigureAwait(false);
+                if (isSeen && (error = CheckPart(part, first)) is null)
+                    AddResult(_calls[part], attempt.Predictor.Result);
             }
 
             _job.CallBytes += _operation.Command.Length + _operation.Result.Length;
+            if (error is not null)
+                break;
             if (isSeen)
                 WriteReplyOrNextStep();
             else
@@ -229,16 +233,33 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
         _operation.Result.WriteUInt32((uint)_calls.Count);
     }
 
-    private void AddResult(ScriptCall call, ReadOnlySpan<byte> result)
+    /// <summary>
+    /// Returns the error of a command whose parts take effect together, such as MSET, or null. Earlier parts cannot be undone alone. So the job
+    /// runs again, and then calls only the part that has failed.
+    /// </summary>
+    private string? CheckPart(int part, int first)
     {
-        // The earlier parts of such a command cannot be undone alone.
+        var result = new CommandResult(attempt.Predictor.Result);
         var isWhole = _sink.IsAllOrNothing || _operation.Plan.Steps is ReadThenWrite { IsWriting: true };
-        if (isWhole && _calls.Count > 1 && new CommandResult(result) is { Status: not (ResultStatus.Ok or ResultStatus.NotFound) } failure)
+        var hasFailed = isWhole && _calls.Count > 1 && result.Status is not (ResultStatus.Ok or ResultStatus.NotFound);
+        if (!hasFailed && first == 0)
+            return null;
+        // These failures can depend on the earlier parts.
+        if (hasFailed && (_operation.Plan.Steps is not null || result.Status is ResultStatus.QuotaExceeded or ResultStatus.StaleToken))
         {
             _job.RequireLongRun();
-            throw new ScriptStopException(Replies.Describe(failure));
+            throw new ScriptStopException($"{Replies.Describe(result)}; the script has changed nothing");
         }
 
+        if (hasFailed && part == first)
+            return Replies.Describe(result);
+        (_job.FailedParts ??= [])[_job.Calls] = hasFailed ? part : 0;
+        _job.RequireLongRun();
+        throw new ScriptStopException(null);
+    }
+
+    private void AddResult(ScriptCall call, ReadOnlySpan<byte> result)
+    {
         var bytes = (long)_operation.Result.Length + result.Length;
         if (bytes > CommandLimits.ResultCeiling)
             throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Result));

@@ -121,7 +121,8 @@ public sealed partial class ScriptTests : IDisposable
     [InlineData("redis.call('LPUSH', 'k', 1) redis.call('SET', 'k', 2)", "WRONGTYPE", "1")]
     [InlineData("redis.call('FLUSHALL')", "not allowed from script", "1")]
     [InlineData("redis.call('DEL', 'lock')", "WRONGTYPE", "1")]
-    [InlineData("redis.pcall('MSET', 'j', 1, 'lock', 1)", "WRONGTYPE", "$-1")]
+    [InlineData("redis.call('MSET', 'k', 2, 'lock', 1)", "WRONGTYPE", "1")]
+    [InlineData("redis.pcall('MSET', 'j', 1, 'guarded', 1)", "STALETOKEN", "$-1")]
     [InlineData("redis.pcall('SET', 'guarded', 1)", "STALETOKEN", "$-1")]
     [InlineData("return redis.call('SCAN', 0, 'TYPE', 'string')", "SCAN with TYPE", "$-1")]
     [InlineData("local s = 'x' while true do s = s .. s end", "-", "$-1")]
@@ -260,7 +261,62 @@ public sealed partial class ScriptTests : IDisposable
     public async Task A_limit_is_not_reported_if_the_check_of_its_reads_gets_no_answer(OperationStatus status, string expected)
     {
         Executor.Fault = _ => (status, "lost");
-        Assert.Equal(expected, await RunAsync(Eval("redis.call('GET', 'a') string.rep('x', 1e8)")));
+        Assert.Equal(expected, await RunAsync(Eval("redis.call('GET', 'a') redis.call('GET', 'b') string.rep('x', 1e8)")));
+    }
+
+    [Theory]
+    [InlineData("redis.call('SET', 'b', 1)", "-OOM")]
+    [InlineData("local b = redis.call('INCR', 'b')", "-CLUSTERDOWN")]
+    public async Task A_single_read_before_a_limit_is_checked_only_beside_another_result(string other, string expected)
+    {
+        Executor.Fault = static _ => (OperationStatus.Unavailable, "lost");
+        Assert.StartsWith(expected, await RunAsync(Eval($"redis.call('GET', 'a') {other} string.rep('x', 1e8)")), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_limit_is_reported_if_the_node_refuses_to_check_so_many_reads()
+    {
+        Executor.Fault = static _ => (OperationStatus.Unavailable, "too many requests");
+        var script = Eval("for i = 1, 600 do redis.call('GET', string.rep('k', 500) .. i) end string.rep('x', 1e8)");
+        Assert.StartsWith("-OOM", await RunAsync(script), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("k", "*-1")]
+    [InlineData("other", "-OOM")]
+    public async Task A_transaction_reports_a_changed_watched_key_and_not_the_limit_of_its_script(string changed, string expected) =>
+        Assert.StartsWith($"+OK +OK +OK +QUEUED {expected}",
+            await RunAsync($"WATCH k / SET {changed} 1 / MULTI / {Eval("string.rep('x', 1e8)")} / EXEC"), StringComparison.Ordinal);
+
+    [Theory]
+    [InlineData("'k', 'absent'")]
+    [InlineData("'absent', 'k'")]
+    public async Task A_script_catches_the_error_of_a_command_with_several_parts_and_no_part_takes_effect(string streams)
+    {
+        await RunAsync("XADD k 1-1 f v / XGROUP CREATE k g 0");
+        var script = Eval($"redis.call('INCR', 'n') local r = redis.pcall('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', {streams}, '>', '>') "
+            + "return r.err:sub(1, 28)");
+        Assert.Equal("NOGROUP No such key 'absent' 1 *0", await RunAsync($"{script} / GET n / XPENDING k g - + 9"));
+    }
+
+    [Fact]
+    public async Task A_command_runs_with_all_its_parts_if_the_failed_one_succeeds_in_a_later_run()
+    {
+        await RunAsync("XADD k 1-1 f v / XADD j 1-1 f v / XGROUP CREATE k g 0");
+        await BeginAsync(Eval("return #redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'k', 'j', '>', '>')"));
+        var commits = 0;
+        // The group appears between the failed run and its commit.
+        Executor.Fault = operation =>
+        {
+            if (operation is ScriptBatch && commits++ == 0)
+            {
+                _fixture.Connect().Send("XGROUP CREATE j g 0\r\n");
+                Executor.TurnLast();
+            }
+
+            return null;
+        };
+        Assert.Equal(":2", await RunAsync(""));
     }
 
     [Fact]
