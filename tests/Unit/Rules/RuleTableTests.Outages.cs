@@ -100,7 +100,13 @@ public sealed partial class RuleTableTests
     private async Task<string> StartShopInBothGroupsAsync(int replicas, TimeSpan timeout)
     {
         // The default budget grows when a node of another test stops, which would end a shortage.
-        await Cluster.StartAsync(3, o => (o.ReplicationFactor, o.RequestTimeout, o.MemoryBytes) = (replicas, timeout, 512 << 20));
+        await Cluster.StartAsync(3, o =>
+        {
+            (o.ReplicationFactor, o.RequestTimeout, o.MemoryBytes) = (replicas, timeout, 512 << 20);
+            // On a busy machine a silent connection would be closed, which leaves the outcome of a forwarded write unknown.
+            if (replicas == 1)
+                o.ElectionTimeout = TimeSpan.FromSeconds(2);
+        });
         await NodeWaits.AwaitReplicasAsync([.. Cluster.Nodes.Select(node => node.Node)], replicas);
         await NodeWaits.UntilAsync(() => Cluster.Nodes.Sum(node => node.Node.Describe().Groups.Count(group => !group.IsElsewhere)) == 2 * replicas);
         var token = await Cluster.CreateTenantAsync(Shop, new() { Partitions = 8 });

@@ -143,11 +143,7 @@ internal sealed class ClientWrites : IProposer
         if (target == 0 || (target != _group.Node && !_group.IsConnected(target)))
             return;
         if (_forwarded.AreAnswersOverdue(_group.Now))
-        {
-            _forwarded.MarkOverdue();
             _outstanding.RequeueAll(WriteState.Forwarded, static write => KindOf(write).IsOrdered());
-        }
-
         _delayed.BeginPass();
         _behindWindows = 0;
         for (var entry = _outstanding.FindFirstWaiting(); entry is not null && _outstanding.Has(WriteState.Waiting);)

@@ -42,16 +42,11 @@ internal sealed class ForwardedWrites(NodeConfiguration configuration)
     /// </summary>
     public bool AreAnswersOverdue(long now) => _interruptedUntil != long.MinValue && now >= _interruptedUntil && _ordered > 0;
 
-    /// <summary>Remembers the unanswered copies of the ordered writes, which are about to be sent again.</summary>
-    public void MarkOverdue()
+    /// <summary>Remembers the unanswered copy of a write that is about to be sent again, in place of any earlier one.</summary>
+    public void MarkOverdue(Operation write)
     {
-        foreach (var (request, write) in _requests)
-        {
-            if (!CommandEnvelope.Kind(write.Command.Span).IsOrdered())
-                continue;
-            ForgetOverdue(write);
-            _overdue.Add(write.OverdueAs = request, write);
-        }
+        ForgetOverdue(write);
+        _overdue.Add(write.OverdueAs = write.ForwardedAs, write);
     }
 
     /// <summary>An overdue copy that the leader declines never takes effect, so its write can still end with a refusal.</summary>

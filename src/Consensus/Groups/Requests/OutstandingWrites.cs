@@ -116,8 +116,11 @@ internal sealed class OutstandingWrites(NodeConfiguration configuration, Forward
     {
         for (var entry = _writes.First; entry is not null && Has(state); entry = entry.Next)
         {
-            if (entry.Value.WriteState == state && (condition is null || condition(entry.Value)))
-                Requeue(entry.Value);
+            if (entry.Value.WriteState != state || condition?.Invoke(entry.Value) is false)
+                continue;
+            if (state == WriteState.Forwarded)
+                forwarded.MarkOverdue(entry.Value);
+            Requeue(entry.Value);
         }
     }
 
