@@ -164,6 +164,8 @@ internal sealed class MemoryCuts(TimeProvider clock) : IClusterCuts
 
         public int Level => cuts.HasDigests ? FeatureLevel.Current : BackupFormat.FirstLevel;
 
+        public ulong HighestRevision => tenants.SelectMany(t => t.Partitions).Select(p => p.Revision).DefaultIfEmpty().Max();
+
         public IReadOnlyList<CutTenant> Tenants => tenants;
 
         public ValueTask<CutPage> ReadAsync(uint partition, CutCursor cursor, PooledBuffer into, int maxBytes, CancellationToken cancellationToken)

@@ -39,6 +39,9 @@ internal sealed class ClusterCut : IClusterCut
     public int Level => _catalogue.Level;
 
     /// <inheritdoc/>
+    public ulong HighestRevision => _catalogue.HighestRevision;
+
+    /// <inheritdoc/>
     public IReadOnlyList<CutTenant> Tenants => _catalogue.Tenants;
 
     /// <summary>Reads the tenants and the transactions of a cut.</summary>

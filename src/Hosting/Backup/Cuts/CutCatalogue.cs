@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
@@ -29,6 +30,9 @@ internal sealed class CutCatalogue(IReadOnlyList<GroupAtCut> groups, Func<uint, 
     private readonly Dictionary<uint, PartitionMoveRecord> _moves = [];
 
     public IReadOnlyList<CutTenant> Tenants { get; private set; } = [];
+
+    /// <inheritdoc cref="IClusterCut.HighestRevision"/>
+    public ulong HighestRevision { get; private set; }
 
     /// <summary>Log time of the meta group.</summary>
     public DateTimeOffset Time { get; } =
@@ -69,7 +73,14 @@ internal sealed class CutCatalogue(IReadOnlyList<GroupAtCut> groups, Func<uint, 
         IEnumerable<CutTenant> tenants = [first, .. known.Where(t => TenantDatabase.HasOwner(t.Key, owner => known.GetValueOrDefault(owner)?.Id))
             .Select(t => loaded.Find(t.Key, t.Value))];
         loaded.Tenants = [.. tenants.Select(t => t with { Tokens = [.. tokens[(t.Name, t.Record?.Id ?? 0)]] })];
+        var lost = Partition.RevisionAt(cut.Time.ToUnixTimeMilliseconds()) + ReadNumber(CatalogueKeys.RevisionLead)
+            + TenantPartitions.MarginAfterLoss;
+        loaded.HighestRevision = loaded.Tenants.SelectMany(t => t.Partitions).Select(p => p.LostGroup == 0 ? p.Revision : lost)
+            .Append(ReadNumber(CatalogueKeys.LastRevision)).Max();
         return loaded;
+
+        ulong ReadNumber(byte[] key) =>
+            records.TryGetValue(Encoding.UTF8.GetString(key), out var text) ? ulong.Parse(text, CultureInfo.InvariantCulture) : 0;
     }
 
     private CutPartition FindDefault(PartitionRoute route)

@@ -53,7 +53,7 @@ internal sealed class CutWriter(IClusterCut cut, TimeProvider clock)
         {
             ExpectedBytes = Since is null ? partitions.Sum(p => p.Bytes) + (records * RecordOverhead) : 0,
             IsPartial = Tenants.Count > 0,
-            HighestRevision = cut.Tenants.SelectMany(t => t.Partitions).Select(p => p.Revision).DefaultIfEmpty().Max(),
+            HighestRevision = cut.HighestRevision,
             LostGroups = chosen.SelectMany(t => t.LostGroups).Distinct().Order().ToList() is [_, ..] lost ? lost : null,
         };
         // An earlier program would take the lost partitions for empty ones.

@@ -35,6 +35,9 @@ internal interface IClusterCut : IAsyncDisposable
     /// <summary>Highest feature level that a group had at the cut.</summary>
     int Level { get; }
 
+    /// <summary>Upper bound for the revisions of all tenants, also of dropped ones and of lost partitions.</summary>
+    ulong HighestRevision { get; }
+
     /// <summary>The default tenant first, then all tenants and databases, by name.</summary>
     IReadOnlyList<CutTenant> Tenants { get; }
 

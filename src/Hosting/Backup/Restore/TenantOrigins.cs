@@ -15,14 +15,20 @@ internal sealed record TenantOrigins(string Cluster, IReadOnlyList<string> Ances
 {
     public static async Task<TenantOrigins> ReadAsync(Catalogue catalogue, CancellationToken cancellationToken)
     {
-        var number = await catalogue.ReadAsync(CatalogueKeys.BackupCluster, Catalogue.Text, cancellationToken).ConfigureAwait(false);
-        var cluster = number is null ? "" : $"{ulong.Parse(number.Record, CultureInfo.InvariantCulture):x16}";
+        var cluster = await ReadClusterAsync(catalogue, cancellationToken).ConfigureAwait(false);
         var ancestors = await catalogue.ScanAsync(CatalogueKeys.AncestorPrefix, Catalogue.Text, cancellationToken)
             .Select(static entry => entry.Name).ToListAsync(cancellationToken).ConfigureAwait(false);
         var tenants = await catalogue.ListTenantsAsync(cancellationToken).Where(static entry => !TenantDatabase.IsName(entry.Name))
             .Select(entry => new TenantOrigin(entry.Name, entry.Record.Id, OriginOf(entry.Record, cluster)))
             .ToListAsync(cancellationToken).ConfigureAwait(false);
         return new(cluster, ancestors, tenants);
+    }
+
+    /// <summary>Reads only <see cref="Cluster"/>.</summary>
+    public static async Task<string> ReadClusterAsync(Catalogue catalogue, CancellationToken cancellationToken)
+    {
+        var number = await catalogue.ReadAsync(CatalogueKeys.BackupCluster, Catalogue.Text, cancellationToken).ConfigureAwait(false);
+        return number is null ? "" : $"{ulong.Parse(number.Record, CultureInfo.InvariantCulture):x16}";
     }
 
     /// <summary>Returns a tenant of a backup with its origin. Under another name it is a copy, and so another tenant.</summary>

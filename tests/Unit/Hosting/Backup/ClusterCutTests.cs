@@ -72,6 +72,29 @@ public sealed class ClusterCutTests
         Assert.False(await second.AddToAsync(copy, 0, since: first with { Partitions = first.Partitions.ToDictionary(p => p.Key, p => ~p.Value) }));
     }
 
+    /// <summary>Each copy is ahead of the date. The next backup must tell another cluster of that, but not push this one further ahead.</summary>
+    [Fact]
+    public async Task A_partial_backup_knows_the_revisions_of_dropped_copies_and_their_jumps_do_not_add_up()
+    {
+        await using var cluster = await StartAsync(1);
+        var node = cluster.Nodes[0].Node;
+        await (await node.Tenants.CreateAsync("shop")).PutAsync("color", "blue");
+        var revisions = new List<ulong>();
+        for (var round = 0; round < 3; round++)
+        {
+            using var backup = new MemoryStream();
+            await node.BackupAsync(backup, new BackupOptions { Tenants = ["shop"] });
+            using var reader = await BackupReader.OpenAsync(new MemoryStream(backup.ToArray()), "the backup", null, default);
+            Assert.True(reader.Header.HighestRevision >= revisions.LastOrDefault());
+            await node.RestoreAsync(new MemoryStream(backup.ToArray()), new RestoreOptions { Tenants = ["shop"], As = $"copy{round}" });
+            revisions.Add((await node.Tenants.Open($"copy{round}").PutAsync("color", "red")).Revision);
+            if (round == 0)
+                await node.Tenants.DropAsync("copy0");
+        }
+
+        Assert.InRange(revisions[^1], revisions[0], revisions[0] + (1UL << 39));
+    }
+
     /// <summary>The groups of a restore serve its partitions a moment before the catalogue names their tenant.</summary>
     [Fact]
     public async Task A_later_cut_returns_all_records_of_a_tenant_that_was_being_restored()
