@@ -7,6 +7,7 @@ using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Watches;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Sessions;
 using RaftKv.Tests.Unit.State;
 using Xunit;
 
@@ -81,6 +82,35 @@ public sealed class RemoteGroupTests : IDisposable
 
         Assert.Equal(expected, write.Status);
         Assert.Equal(isDeclined, write.CompletedAt < write.Deadline);
+    }
+
+    /// <summary>
+    /// 1. The answer to the first copy is overdue. 2. A full session cancels the second copy. 3. The third copy has a new identity, and gets
+    /// no answer. 4. The leader declines the first copy. The third one may still take effect.
+    /// </summary>
+    [Fact]
+    public void A_declined_copy_with_an_earlier_identity_leaves_the_outcome_unknown()
+    {
+        _node.FeatureLevel = NoRoomResult.Level;
+        OpenSession();
+        _node.Write("a", "1", Group);
+        var first = TakeWrite().Request;
+        var write = _node.Write("b", "1", Group);
+        write.Deadline = _node.Now + 1_000_000_000;
+        var overdue = TakeWrite().Request;
+        Hear(from: 2, leader: 2, term: 9, first);
+        _node.Run(400);
+        var copies = _node.TakeForwards(2).FindAll(forward => forward.Command.Length > 0);
+        Answer(copies[0].Request);
+        var noRoom = new byte[CommandResult.HeadSize + sizeof(uint)];
+        noRoom[0] = (byte)ResultStatus.Cancelled;
+        _node.HearAnswer(2, copies[1].Request, ForwardAnswer.Done, noRoom, Group);
+        var confirmation = TakeWrite().Request;
+        Answer(confirmation);
+        Assert.Equal(CommandKind.Put, CommandEnvelope.Kind(TakeWrite().Command));
+        Hear(from: 2, leader: 2, term: 9, overdue);
+        _node.Run(1_000);
+        Assert.Equal(OperationStatus.OutcomeUnknown, write.Status);
     }
 
     [Fact]

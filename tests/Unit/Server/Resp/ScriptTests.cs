@@ -319,6 +319,27 @@ public sealed partial class ScriptTests : IDisposable
         Assert.Equal(":2", await RunAsync(""));
     }
 
+    /// <summary>The check of reads in two databases is a transaction, which counts as a write.</summary>
+    [Fact]
+    public async Task A_stopped_script_has_a_known_outcome_even_if_the_check_of_its_reads_has_none()
+    {
+        await RunAsync("SELECT 1 / SET b 1 / SELECT 0");
+        Executor.Fault = static operation => operation.Kind == OperationKind.Write ? (OperationStatus.OutcomeUnknown, "lost") : null;
+        var reply = await RunAsync(Eval("redis.call('GET', 'a') redis.call('SELECT', 1) redis.call('GET', 'b') string.rep('x', 1e8)"));
+        Assert.StartsWith("-TRYAGAIN", reply, StringComparison.Ordinal);
+    }
+
+    /// <summary>The listing makes the run a long one, and waits at the group.</summary>
+    [Fact]
+    public async Task A_killed_script_does_not_run_again_if_its_reads_have_changed()
+    {
+        await BeginAsync(Eval("redis.call('GET', 'a') redis.call('DBSIZE') return redis.call('INCR', 'runs')"));
+        _fixture.Connect().Send("SCRIPT KILL\r\nSET a 1\r\n");
+        await UntilAsync(() => Executor.Waiting == 2);
+        Executor.TurnLast();
+        Assert.Matches("^-ERR Script killed .* :0$", await RunAsync("EXISTS runs"));
+    }
+
     [Fact]
     public async Task The_time_of_a_short_run_counts_against_the_quota()
     {
