@@ -53,6 +53,9 @@ internal sealed class CommandSink : IDisposable
     /// <summary>True if a failed command undoes the others. Has no effect inside an EXEC.</summary>
     public bool IsAllOrNothing { get; set; }
 
+    /// <summary>False in a script, where a failure behind a command's first write ends the whole script. Reads should find it before.</summary>
+    public bool CanUndo { get; init; } = true;
+
     /// <summary>True if a failed command undoes the whole EXEC.</summary>
     public bool HasRequired => _required.Count > 0;
 

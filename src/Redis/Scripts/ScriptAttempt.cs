@@ -145,8 +145,8 @@ internal sealed class ScriptAttempt : IDisposable
         var seen = new HashSet<(int, int, Prediction)>();
         _calls.RemoveAll(call => call.IsWrite || call.FollowsWrite
             || !seen.Add((call.Database, BytesComparer.Instance.GetHashCode(call.Command), call.Prediction)));
-        // A single read belongs to one moment, however often its key changes.
-        if (_calls.Count == 1 && !hasSeenMore)
+        // A single read of one key belongs to one moment, however often the key changes.
+        if (_calls is [var only] && !hasSeenMore && Keys.Link(only, isSeen: true).Keys.Count <= 1)
             _calls.Clear();
         _retry.Release();
         var check = new ScriptCommit(_server.Executor, watched, _retry, Deadline);

@@ -70,9 +70,6 @@ internal sealed class ScriptJob(RespSession caller, ScriptStep[] steps, WatchedR
     /// <summary>Number of commands in the latest run.</summary>
     public int Calls { get; set; }
 
-    /// <summary>By the number of a command with several parts, the part that has failed in an earlier run; null if there was none.</summary>
-    public Dictionary<int, int>? FailedParts { get; set; }
-
     /// <summary>Bytes of these commands and their results.</summary>
     public long CallBytes { get; set; }
 

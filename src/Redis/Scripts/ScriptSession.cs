@@ -21,7 +21,7 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
     /// <summary>Memory for each byte that a step keeps: the bytes may double before it reserves again, and its reply copies them.</summary>
     private const int StepCopies = 16;
 
-    private readonly CommandSink _sink = new();
+    private readonly CommandSink _sink = new() { CanUndo = false };
     private readonly PooledBuffer _reply = new(), _arguments = new();
     private readonly List<ArgumentRange> _ranges = [];
     private readonly List<ScriptCall> _calls = [];
@@ -69,13 +69,11 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
         {
             isSeen = isSeen || _operation.Plan.Steps is not null || !_calls.TrueForAll(CanAssume);
             BeginResult();
-            var first = _job.FailedParts?.GetValueOrDefault(_job.Calls) is { } failed && failed < _calls.Count ? failed : 0;
-            isSeen |= first > 0;
-            for (var part = first; part < _calls.Count && error is null; part++)
+            foreach (var call in _calls)
             {
-                await attempt.AddAsync(_calls[part], isSeen).ConfigureAwait(false);
-                if (isSeen && (error = CheckPart(part, first)) is null)
-                    AddResult(_calls[part], attempt.Predictor.Result);
+                await attempt.AddAsync(call, isSeen).ConfigureAwait(false);
+                if (isSeen && (error = AddResult(call, attempt.Predictor.Result)) is not null)
+                    break;
             }
 
             _job.CallBytes += _operation.Command.Length + _operation.Result.Length;
@@ -233,33 +231,19 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
         _operation.Result.WriteUInt32((uint)_calls.Count);
     }
 
-    /// <summary>
-    /// Returns the error of a command whose parts take effect together, such as MSET, or null. Earlier parts cannot be undone alone. So the job
-    /// runs again, and then calls only the part that has failed.
-    /// </summary>
-    private string? CheckPart(int part, int first)
+    /// <summary>Returns an error if the call fails a command whose calls take effect together; otherwise null.</summary>
+    private string? AddResult(ScriptCall call, ReadOnlySpan<byte> result)
     {
-        var result = new CommandResult(attempt.Predictor.Result);
         var isWhole = _sink.IsAllOrNothing || _operation.Plan.Steps is ReadThenWrite { IsWriting: true };
-        var hasFailed = isWhole && _calls.Count > 1 && result.Status is not (ResultStatus.Ok or ResultStatus.NotFound);
-        if (!hasFailed && first == 0)
-            return null;
-        // These failures can depend on the earlier parts.
-        if (hasFailed && (_operation.Plan.Steps is not null || result.Status is ResultStatus.QuotaExceeded or ResultStatus.StaleToken))
+        if (isWhole && _calls.Count > 1 && new CommandResult(result) is { Status: not (ResultStatus.Ok or ResultStatus.NotFound) } failure)
         {
+            if (!call.IsWrite && _calls.IndexOf(call) is var earlier && _calls.FindIndex(0, earlier, static other => other.IsWrite) < 0)
+                return Replies.Describe(failure);
+            // The earlier writes of the command cannot be undone alone.
             _job.RequireLongRun();
-            throw new ScriptStopException($"{Replies.Describe(result)}; the script has changed nothing");
+            throw new ScriptStopException($"{Replies.Describe(failure)}; the script has changed nothing");
         }
 
-        if (hasFailed && part == first)
-            return Replies.Describe(result);
-        (_job.FailedParts ??= [])[_job.Calls] = hasFailed ? part : 0;
-        _job.RequireLongRun();
-        throw new ScriptStopException(null);
-    }
-
-    private void AddResult(ScriptCall call, ReadOnlySpan<byte> result)
-    {
         var bytes = (long)_operation.Result.Length + result.Length;
         if (bytes > CommandLimits.ResultCeiling)
             throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Result));
@@ -268,6 +252,7 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
             _operation.Result.WriteUInt32((uint)result.Length);
         _operation.Result.Write(result);
         _operation.Route = call.Address.Route;
+        return null;
     }
 
     private void WriteReplyOrNextStep()

@@ -29,6 +29,9 @@ internal sealed class StreamRead
     // Error in the id of the last stream. Redis looks at the keys up to that one first.
     private string? _idError;
 
+    // Number of commands before the deliveries, which only check that the consumer group exists.
+    private int _checks;
+
     // Milliseconds of BLOCK, 0 for no limit; null without BLOCK.
     private long? _timeout;
     private bool _hasWaited;
@@ -65,12 +68,15 @@ internal sealed class StreamRead
         for (var i = 0; i < count && read._idError is null; i++)
             read.AddStream(a[first + i], a[first + count + i]);
         sink.HasDates |= hasGroup;
+        read._checks = hasGroup && !sink.CanUndo && read._streams.Count > 1 ? read._streams.Count : 0;
+        for (var i = 0; i < read._checks; i++)
+            StreamPendingCommand.Encode(sink.BeginCommand(), read._streams[i].Key, read._group, StreamRange.None);
         // Long entries leave no room for later streams. In an EXEC other commands could take the room, and all streams would seem empty.
         for (var i = 0; i < read._streams.Count; i++)
             read.Encode(sink.BeginCommand(), i, MaxBytes / (uint)read._streams.Count, canSkip: !sink.IsExec);
         // If one stream refuses, the entries of the others must not count as delivered.
         sink.IsAllOrNothing = hasGroup;
-        var reply = ReplyPlan.Of(read.Reply, read._streams.Count) with { ReturnsValue = true };
+        var reply = ReplyPlan.Of(read.Reply, read._checks + read._streams.Count) with { ReturnsValue = true };
         return read is { _timeout: { } timeout, _idError: null }
             ? new WaitingRead(read).Begin(session, sink, reply, a, new(first, first + count - 1, 1), timeout) : reply;
     }
@@ -101,6 +107,8 @@ internal sealed class StreamRead
             return;
         }
 
+        for (var i = 0; i < _checks; i++)
+            results.Next();
         var again = results;
         var (found, error) = (0, (string?)null);
         for (var i = 0; i < _streams.Count; i++)

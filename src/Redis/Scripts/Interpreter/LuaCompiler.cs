@@ -33,7 +33,7 @@ internal static class LuaCompiler
     }
 
     // The parser writes an expected keyword as one char, with the number of its token.
-    private static string Describe(string text) => string.Concat(text.Select(c => (c - 256) switch
+    private static string Describe(string text) => string.Concat(text.Replace("Go levels", "syntax levels").Select(c => (c - 256) switch
     {
         2 => "'do'",
         5 => "'end'",

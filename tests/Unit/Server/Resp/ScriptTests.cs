@@ -121,7 +121,7 @@ public sealed partial class ScriptTests : IDisposable
     [InlineData("redis.call('LPUSH', 'k', 1) redis.call('SET', 'k', 2)", "WRONGTYPE", "1")]
     [InlineData("redis.call('FLUSHALL')", "not allowed from script", "1")]
     [InlineData("redis.call('DEL', 'lock')", "WRONGTYPE", "1")]
-    [InlineData("redis.call('MSET', 'k', 2, 'lock', 1)", "WRONGTYPE", "1")]
+    [InlineData("redis.pcall('MSET', 'j', 1, 'lock', 1)", "WRONGTYPE", "$-1")]
     [InlineData("redis.pcall('MSET', 'j', 1, 'guarded', 1)", "STALETOKEN", "$-1")]
     [InlineData("redis.pcall('SET', 'guarded', 1)", "STALETOKEN", "$-1")]
     [InlineData("return redis.call('SCAN', 0, 'TYPE', 'string')", "SCAN with TYPE", "$-1")]
@@ -265,12 +265,13 @@ public sealed partial class ScriptTests : IDisposable
     }
 
     [Theory]
-    [InlineData("redis.call('SET', 'b', 1)", "-OOM")]
-    [InlineData("local b = redis.call('INCR', 'b')", "-CLUSTERDOWN")]
-    public async Task A_single_read_before_a_limit_is_checked_only_beside_another_result(string other, string expected)
+    [InlineData("redis.call('GET', 'a') redis.call('SET', 'b', 1)", "-OOM")]
+    [InlineData("redis.call('GET', 'a') local b = redis.call('INCR', 'b')", "-CLUSTERDOWN")]
+    [InlineData("redis.call('SUNION', 'a', 'b')", "-CLUSTERDOWN")]
+    public async Task A_single_read_before_a_limit_is_checked_only_if_the_script_has_seen_another_key(string calls, string expected)
     {
         Executor.Fault = static _ => (OperationStatus.Unavailable, "lost");
-        Assert.StartsWith(expected, await RunAsync(Eval($"redis.call('GET', 'a') {other} string.rep('x', 1e8)")), StringComparison.Ordinal);
+        Assert.StartsWith(expected, await RunAsync(Eval($"{calls} string.rep('x', 1e8)")), StringComparison.Ordinal);
     }
 
     [Fact]
