@@ -177,7 +177,8 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
             {
                 CutEnd.NoSpace => $"The cut of group {group} has ended because a disk is nearly full. Free some space and start again.",
                 CutEnd.Idle => $"The cut of group {group} has ended because nothing was read for two minutes. Start again.",
-                _ => $"The cut of group {group} is no longer open. Its node was restarted or replaced its data. Start again.",
+                _ => $"The cut of group {group} is no longer open. Its node was restarted or replaced its data, or its replicas differ. "
+                    + "Start again.",
             }),
             var status => throw new CutException($"Group {group} could not be read: {status}."),
         };

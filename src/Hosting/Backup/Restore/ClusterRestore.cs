@@ -287,15 +287,16 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         var last = await FindLastRevisionAsync(reporter, cancellationToken).ConfigureAwait(false);
         var own = await RepeatAsync(() => TenantOrigins.ReadClusterAsync(tenants.Catalogue, cancellationToken), reporter, cancellationToken)
             .ConfigureAwait(false);
-        // A jump of the lost cluster began at the highest revision of all its tenants. This cluster knows its own jumps, and each restore of a
-        // single tenant would otherwise add a margin to that of the previous one.
-        var saved = backup.Header.Cluster == own ? loads.SelectMany(load => load.Source.Partitions).Max(p => p.Revision)
-            : backup.Header.FindHighestRevision(backup.Tenants);
+        // A jump of the lost cluster began at the highest revision of all its tenants. In the backup's own cluster that revision gets a smaller
+        // margin, because each restore of a single tenant would otherwise add a jump to that of the previous one.
+        var saved = Math.Max(
+            loads.SelectMany(load => load.Source.Partitions).Max(p => p.Revision) + TenantPartitions.MarginAfterLoss,
+            backup.Header.FindHighestRevision(backup.Tenants) + (backup.Header.Cluster == own ? LoadMargin : TenantPartitions.MarginAfterLoss));
         // The lost cluster can itself have been restored or recovered since the backup, which has added the same margin. The backup's age
         // and the date put this restore above that one.
         var now = Clock.GetUtcNow().ToUnixTimeMilliseconds();
         var aged = saved + Partition.RevisionAt(now - backup.Header.Time.ToUnixTimeMilliseconds());
-        last = Math.Max(last + RevisionMargin, Math.Max(aged, Partition.RevisionAt(now)) + TenantPartitions.MarginAfterLoss);
+        last = Math.Max(last + RevisionMargin, Math.Max(aged, Partition.RevisionAt(now) + TenantPartitions.MarginAfterLoss));
         last = Math.Max(last, loads.SelectMany(load => load.Imports).Max(import => import.Revision) ?? 0);
         if (backup.Header.Needs >= FeatureLevel.Of(CommandKind.RestoreDates))
         {
