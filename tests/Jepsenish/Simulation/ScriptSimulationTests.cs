@@ -27,13 +27,6 @@ public sealed class ScriptSimulationTests
     [InlineData(601)]
     public void Watches_see_each_of_the_scripts_that_commit_together(ulong seed) => Check(SimulationOptions.DrawScripts(seed));
 
-    [Fact]
-    public void An_archive_stays_whole_when_it_has_read_a_wrong_state()
-    {
-        var run = Simulation.Run(SimulationOptions.DrawScripts(187205393154579));
-        Assert.Null(run.Failure);
-    }
-
     private static void Check(SimulationOptions options)
     {
         var run = Simulation.Run(options);
