@@ -26,7 +26,7 @@ part_peers() { bench peers --server "$server" --rounds 3 --seconds 1.5; }
 part_collections() { bench peers --server "$server" --collections --only raftkv,redis; }
 part_delay() { bench delay --server "$server" --delays 2/5,2/20,30/5,30/20,150/20; }
 part_queue() { bench queue --workers 1,64 --warm-up 20; }
-part_scripts() { bench scripts --server "$server"; }
+part_scripts() { bench scripts --server "$server" --rounds 7; }
 part_shards() { bench compare "$server" "$server" --seconds 1 --new-arguments "--shards 2"; }
 part_elements() { bench elements --server "$server"; }
 part_memory() { bench memory --server "$server"; }
