@@ -15,7 +15,7 @@ public sealed class ReconnectTests
     [Fact]
     public void A_write_does_not_overtake_an_earlier_one_that_was_lost_with_the_connection()
     {
-        var sentTwice = 0;
+        var wasSentTwice = false;
         for (ulong seed = 1; seed <= 8; seed++)
         {
             Stage.Play(Stage.Nodes(3) with { Seed = seed, Shards = 2 }, stage =>
@@ -29,12 +29,18 @@ public sealed class ReconnectTests
                 Stage.StallTurn(node, 100 * Millisecond, NodeConfiguration.ShardOf(1, 2));
                 stage.When(() => node.Process!.IsInTurn, "the turn stands still", () => stage.Reconnect(node, leader));
                 var second = stage.Write(node, "k", "2");
-                stage.Until(() => first.IsCompleted && second.IsCompleted, "both writes end");
+                stage.Until(
+                    () =>
+                    {
+                        // The early copy counts as an attempt only until the leader has declined it.
+                        wasSentTwice |= node.Process!.Replica(1).Writes.NotEnded is { Count: 2, Last.Value.Attempts: > 1 };
+                        return first.IsCompleted && second.IsCompleted;
+                    },
+                    "both writes end");
                 Stage.Assert(stage.AskUntilDone(node, "GETRANGE", "k", "0", "-1").Text == "2", "the earlier write has replaced the later one");
-                sentTwice += second.Result?.Attempts > 1 ? 1 : 0;
             });
         }
 
-        Assert.True(sentTwice > 0, "no write was sent over the new connection too early");
+        Assert.True(wasSentTwice, "no write was sent over the new connection too early");
     }
 }
