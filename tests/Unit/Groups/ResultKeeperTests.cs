@@ -151,6 +151,27 @@ public sealed class ResultKeeperTests : IDisposable
     }
 
     [Fact]
+    public void An_entry_drops_no_more_results_than_a_frame_can_name()
+    {
+        const int Results = 100;
+        _node.MaxFrameBytes = 1024;
+        for (var sequence = 2UL; sequence <= Results; sequence++)
+        {
+            Send(into =>
+            {
+                PutCommand.Encode(into, "b"u8, new byte[500], returnOld: true);
+                CommandEnvelope.SetIdentity(into.WritableSpan, _session, sequence, 1);
+            });
+        }
+
+        var before = _node.Replica.Core.LastIndex;
+        _node.Run(3_500);
+        Assert.True(_node.Replica.Core.LastIndex > before);
+        Assert.False(_node.Replica.Configuration.Memory.AreResultsScarce);
+        Assert.InRange(_node.Replica.Machine.RetainedResultBytes, (Results - (1024 / ConfirmResultsCommand.RangeBytes)) * 500, Results * 600);
+    }
+
+    [Fact]
     public void Writes_stop_waiting_for_results_that_another_leader_keeps()
     {
         using var follower = new ShardFixture(members: 3, electionTimeout: 10_000_000_000, memoryBytes: 4 << 20);

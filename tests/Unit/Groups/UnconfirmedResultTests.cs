@@ -4,11 +4,14 @@ using RaftKv.Consensus.Groups.Requests;
 using RaftKv.Consensus.Raft.Messages;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Lists;
 using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Sessions;
+using RaftKv.Engine.State.Transactions;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
@@ -90,6 +93,47 @@ public sealed class UnconfirmedResultTests : IDisposable
         _leader.DiskAnswers();
         _leader.Run(500);
         Assert.All(all, static list => AssertInOrder(list));
+    }
+
+    [Fact]
+    public void Votes_that_exceed_a_frame_are_confirmed_in_several_commands()
+    {
+        const int Length = 20_000;
+        ApplyAtLeader(0, Put(Length));
+        var session = new CommandResult(_leader.Answer(OpenSessionCommand.Encode)).Revision;
+        using var get = new PooledBuffer();
+        GetCommand.Encode(get, "a"u8);
+        using var batch = new PooledBuffer();
+        new BatchBuilder(batch).Add(get.Span);
+        _leader.MaxFrameBytes = 1024;
+        for (var vote = 1UL; vote <= 110; vote++)
+        {
+            ApplyAtLeader(0, into =>
+            {
+                PrepareTransactionCommand.Encode(into, new VoteId(2, session, vote), [], false, 10_000, [(0, batch.Memory[CommandEnvelope.Size..])]);
+                CommandEnvelope.SetIdentity(into.WritableSpan, session, vote, 1);
+            });
+            _mostRetained = Math.Max(_mostRetained, _leader.Replica.Machine.RetainedResultBytes);
+        }
+
+        _leader.Run(100);
+        Assert.InRange(_mostRetained, 100 * Length, 110 * Length);
+        Assert.InRange(_leader.Replica.Machine.RetainedResultBytes, 0, 10 * Length);
+    }
+
+    [Fact]
+    public void An_internal_command_that_exceeds_a_frame_gets_no_entry()
+    {
+        _leader.MaxFrameBytes = 1024;
+        var last = _leader.Replica.Core.LastIndex;
+        var confirmation = _leader.Ask(static into =>
+        {
+            ConfirmResultsCommand.Encode(into);
+            while (into.Length <= 1024)
+                ConfirmResultsCommand.AddRange(into, 1, 1, 1);
+        });
+        _leader.Run(5);
+        Assert.Equal((OperationStatus.Unavailable, last), (confirmation.Status, _leader.Replica.Core.LastIndex));
     }
 
     [Fact]

@@ -153,7 +153,7 @@ internal sealed class ResultKeeper(Replica replica, ReplicaContext context) : IP
         var before = command.Length;
         foreach (var (sequence, partition) in replica.Machine.ListDroppableResults(session))
         {
-            if (command.Length >= MaxCommandBytes)
+            if (command.Length >= Math.Min(MaxCommandBytes, context.Outbox.LargestCommand / 2))
                 return true;
             ref var load = ref CollectionsMarshal.GetValueRefOrAddDefault(loads, partition ?? -1L, out var isMeasured);
             if (!isMeasured)

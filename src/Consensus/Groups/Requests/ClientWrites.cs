@@ -102,6 +102,15 @@ internal sealed class ClientWrites : IProposer
             return;
         }
 
+        // A longer command fits no frame between nodes, so its entry would stop the group.
+        if (operation.Command.Length > _group.Outbox.LargestCommand)
+        {
+            var tooLong = $"the command is {operation.Command.Length} bytes long, "
+                + $"and nodes can send each other {_group.Outbox.LargestCommand} bytes at most";
+            operation.Complete(OperationStatus.Unavailable, new(RefusalKind.Other, tooLong));
+            return;
+        }
+
         operation.BacklogTenant = _group.Leader != _group.Node && DelayedTenants.CanDelay(operation) ? TenantOf(operation) : null;
         // Other requests wait for the commands that end transactions, so these go first.
         if (KindOf(operation).IsInternal())
@@ -114,15 +123,6 @@ internal sealed class ClientWrites : IProposer
         {
             var full = $"group {operation.Group} already has {_outstanding.Count} writes of this node outstanding";
             operation.Complete(OperationStatus.Unavailable, new(RefusalKind.Overloaded, full));
-            return;
-        }
-
-        // A longer command fits no frame between nodes.
-        if (operation.Command.Length > _group.Outbox.LargestCommand)
-        {
-            var tooLong = $"the command is {operation.Command.Length} bytes long, "
-                + $"and nodes can send each other {_group.Outbox.LargestCommand} bytes at most";
-            operation.Complete(OperationStatus.Unavailable, new(RefusalKind.Other, tooLong));
             return;
         }
 

@@ -55,10 +55,11 @@ internal sealed class ResultConfirmation(OutstandingWrites outstanding, NodeSess
         Route = new PartitionRoute(group.Group, 0);
         Status = OperationStatus.Pending;
         Deadline = group.Now + group.Configuration.OverdueAfter(Timeout);
-        _receivedBytes = 0;
-        _sentVotes = _answeredVotes.Count;
+        // Half of a frame stays for the ended writes. Further votes wait for the next command.
+        _sentVotes = Math.Min(_answeredVotes.Count, group.Outbox.LargestCommand / 2 / ConfirmResultsCommand.RangeBytes);
+        _receivedBytes = _sentVotes < _answeredVotes.Count ? DueBytes : 0;
         ConfirmResultsCommand.Encode(Command);
-        foreach (var (voter, sequence) in _answeredVotes)
+        foreach (var (voter, sequence) in _answeredVotes.Take(_sentVotes))
             ConfirmResultsCommand.AddRange(Command, voter, sequence, sequence);
         AddEndedWrites();
         group.Writes.EnqueueWrite(this);

@@ -12,7 +12,7 @@ namespace RaftKv.Engine.State.Commands.Control;
 /// </summary>
 public static class ConfirmResultsCommand
 {
-    private const int RangeBytes = 3 * sizeof(ulong);
+    public const int RangeBytes = 3 * sizeof(ulong);
 
     internal static CommandDefinition Definition { get; } = new(
         CommandKind.ConfirmResults,
