@@ -56,9 +56,6 @@ internal sealed class CommandSink : IDisposable
     /// <summary>False in a script, where a failure behind a command's first write ends the whole script. Reads should find it before.</summary>
     public bool CanUndo { get; init; } = true;
 
-    /// <summary>Maximum number of entries that XREADGROUP delivers from one stream.</summary>
-    public long MaxDelivered { get; set; } = long.MaxValue;
-
     /// <summary>True if a failed command undoes the whole EXEC.</summary>
     public bool HasRequired => _required.Count > 0;
 

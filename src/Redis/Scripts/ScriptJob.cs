@@ -2,8 +2,6 @@ using System.Runtime.ExceptionServices;
 using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
-using RaftKv.Engine.State;
-using RaftKv.Engine.State.Encoding;
 using RaftKv.Redis.Execution;
 using RaftKv.Redis.Protocol;
 
@@ -16,12 +14,8 @@ namespace RaftKv.Redis.Scripts;
 /// <param name="watched">The watched keys of an EXEC; null for a single command.</param>
 internal sealed class ScriptJob(RespSession caller, ScriptStep[] steps, WatchedRevision[]? watched) : ScriptedCommand
 {
-    /// <summary>The first limit for deliveries, and the factor by which it falls.</summary>
-    private const long FirstDeliveryLimit = 4096, DeliveryStep = 16;
-
     private readonly List<QueuedMessage> _messages = [];
     private long _messageBytes, _keptBytes;
-    private UInt128 _failedDelivery;
     private RespOperation _operation = null!;
     private PendingOperations _pending = null!;
 
@@ -79,9 +73,6 @@ internal sealed class ScriptJob(RespSession caller, ScriptStep[] steps, WatchedR
     /// <summary>Bytes of these commands and their results.</summary>
     public long CallBytes { get; set; }
 
-    /// <inheritdoc cref="CommandSink.MaxDelivered"/>
-    public long MaxDelivered { get; private set; } = long.MaxValue;
-
     /// <summary>True if any run has called a write.</summary>
     public bool HasWritten { get; set; }
 
@@ -104,19 +95,6 @@ internal sealed class ScriptJob(RespSession caller, ScriptStep[] steps, WatchedR
             return;
         IsLong = true;
         throw new ScriptStopException(null);
-    }
-
-    /// <summary>
-    /// A commit delivers fewer entries near a quota or a ceiling, which no prediction knows. If the same prediction fails twice, the stream has not
-    /// changed, so the next runs ask for fewer entries.
-    /// </summary>
-    public void OnMispredicted(ScriptCall call)
-    {
-        if (CommandEnvelope.Kind(call.Command) != CommandKind.StreamDeliver)
-            return;
-        if (call.Prediction.Digest == _failedDelivery)
-            MaxDelivered = Math.Clamp(MaxDelivered / DeliveryStep, 1, FirstDeliveryLimit);
-        _failedDelivery = call.Prediction.Digest;
     }
 
     /// <summary>Forgets the outcome of the latest run.</summary>

@@ -178,7 +178,6 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
 
                 if (call.IsUnpredictable && conflicts >= ManyConflicts)
                     throw new ScriptStopException("ERR a script cannot use RANDOMKEY or SCAN with TYPE on keys it has written; nothing was changed");
-                _running[call.Job].OnMispredicted(call);
                 if (conflicts >= MaxSharedConflicts)
                     _running[call.Job].RequireLongRun();
                 assumes &= !call.IsAssumed;

@@ -41,7 +41,7 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
 
     public void Begin(ScriptJob job)
     {
-        (_job, _sink.MaxDelivered) = (job, job.MaxDelivered);
+        _job = job;
         _session ??= new RespSession(service.Server, job.Session.Clients, 0, "", "");
         _session.ActFor(job.Session);
         _session.Channel.Connect(_reply);

@@ -165,8 +165,13 @@ internal sealed class CommandContext : IDisposable
     /// <summary>The log time at which a script has rehearsed the command; 0 for other commands.</summary>
     public long ScriptTime { get; set; }
 
+    /// <summary>
+    /// True for a command of a script. It does all its work or is refused, because no prediction knows the room that quotas and ceilings leave.
+    /// </summary>
+    public bool IsInScript => ScriptTime != 0;
+
     /// <summary>The log time from which streams take their ids and idle times.</summary>
-    public long StreamTime => ScriptTime != 0 ? ScriptTime : Time;
+    public long StreamTime => IsInScript ? ScriptTime : Time;
 
     /// <summary>False for a query.</summary>
     public bool MayWrite { get; private set; }

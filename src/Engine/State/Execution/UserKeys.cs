@@ -52,7 +52,7 @@ internal sealed class UserKeys(CommandContext context, StagedState state, Comman
     public bool TryListNextKey(ReadOnlySpan<byte> from, bool exclusive, PooledBuffer key, out ListedKey listed)
     {
         context.Tracker.NoteAll();
-        return context.ScriptTime != 0 && !context.MayWrite && context.Staged.ChangeCount > 0
+        return context.IsInScript && !context.MayWrite && context.Staged.ChangeCount > 0
             ? context.Staged.TryListNextStagedKey(_users, from, exclusive, key, out listed)
             : state.TryListNextKey(_users, from, exclusive, key, out listed);
     }

@@ -15,6 +15,7 @@ public readonly record struct StreamTrim
     /// <summary>
     /// Maximum number of entries to remove. With a limit, a command removes only as many as its ceilings allow. With 0 it removes all that
     /// are selected, or is refused. With a limit below <see cref="long.MaxValue"/>, an addition to a long stream may trim only whole runs.
+    /// In a script, a command removes all that are selected, up to the limit.
     /// </summary>
     public long Limit { get; init; }
 

@@ -68,8 +68,6 @@ internal sealed class StreamRead
         for (var i = 0; i < count && read._idError is null; i++)
             read.AddStream(a[first + i], a[first + count + i]);
         sink.HasDates |= hasGroup;
-        if (hasGroup && (read._count <= 0 || read._count > sink.MaxDelivered))
-            read._count = sink.MaxDelivered;
         read._checks = hasGroup && !sink.CanUndo && read._streams.Count > 1 ? read._streams.Count : 0;
         for (var i = 0; i < read._checks; i++)
             StreamPendingCommand.Encode(sink.BeginCommand(), read._streams[i].Key, read._group, StreamRange.None);

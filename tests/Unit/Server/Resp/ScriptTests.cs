@@ -342,17 +342,6 @@ public sealed partial class ScriptTests : IDisposable
     }
 
     [Fact]
-    public async Task A_script_gets_fewer_entries_of_a_stream_near_the_quota()
-    {
-        var token = await TurnAsync(_fixture.CreateTenantAsync("orders", new TenantSettings { MaxElements = 400 }));
-        await RunAsync($"AUTH orders {token} / XGROUP CREATE k g 0 MKSTREAM / {Eval("for i = 1, 350 do redis.call('XADD', 'k', '*', 'f', i) end")}");
-        // After many reads the stream is copied, and copies have no quota.
-        var script = Eval("for i = 1, 100 do redis.call('XLEN', 'k') end "
-            + "return #redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'k', '>')[1][2]");
-        Assert.StartsWith(":16 *4 :16 ", await RunAsync($"{script} / XPENDING k g"), StringComparison.Ordinal);
-    }
-
-    [Fact]
     public async Task The_time_of_a_short_run_counts_against_the_quota()
     {
         var token = await TurnAsync(_fixture.CreateTenantAsync("orders", new TenantSettings { MaxOperationsPerSecond = 50 }));

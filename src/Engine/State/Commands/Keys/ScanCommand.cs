@@ -173,8 +173,8 @@ public readonly ref struct ScanCommand : ICommand<ScanCommand>
         var (count, visited, more) = (0u, 0, false);
         var next = context.NextKey;
         // Replicas of all versions must write the same result for an entry, so only a query or a script reads the index.
-        var fromIndex = NamesOnly && (!context.MayWrite || context.ScriptTime != 0);
-        var mayEndAtDisk = !fromIndex && MaxCount > SmallPage && context.ScriptTime == 0;
+        var fromIndex = NamesOnly && (!context.MayWrite || context.IsInScript);
+        var mayEndAtDisk = !fromIndex && MaxCount > SmallPage && !context.IsInScript;
         var alreadyRead = context.Meter.ReadBytes;
         while (!context.Meter.IsExceeded && TryListNext(context, key.Span, exclusive, next, out var listed) && Contains(next.Span))
         {

@@ -35,6 +35,9 @@ internal readonly ref struct OpenStream
 
     public bool Exists => Elements.Header.Kind == ValueKind.Stream;
 
+    /// <summary>False if a command that can end early should leave the rest of its ceilings to its batch.</summary>
+    public bool MayContinue => _context.IsInScript || _context.Meter.HasRoom;
+
     /// <summary>The positions of all entries.</summary>
     public Positions Entries => Until(StreamNames.Entries, StreamNames.Groups);
 
@@ -78,7 +81,7 @@ internal readonly ref struct OpenStream
     public StreamHead ReadHead() => Elements.TryGet(StreamNames.Head, out var value) ? StreamHead.Read(value) : default;
 
     /// <summary>Appends the head to the result. A script gets no identity: that of a new stream is known only at the commit.</summary>
-    public void WriteHead() => (_context.ScriptTime == 0 ? ReadHead() : ReadHead() with { Identity = 0 }).Write(_context.Reply.Buffer);
+    public void WriteHead() => (_context.IsInScript ? ReadHead() with { Identity = 0 } : ReadHead()).Write(_context.Reply.Buffer);
 
     public StreamProgress ReadProgress(Positions entries) => new(ReadHead(), entries.Count, FirstIdOf(entries));
 
@@ -116,7 +119,7 @@ internal readonly ref struct OpenStream
 
     /// <summary>True if a page that begins at a position of the result may get another entry. The first one always fits.</summary>
     public bool HasRoom(int start, uint maxBytes) =>
-        _context.Reply.Buffer.Length - start is var length && (length == 0 || (length < maxBytes && !IsResultFull && _context.Meter.HasRoom));
+        _context.Reply.Buffer.Length - start is var length && (length == 0 || (length < maxBytes && !IsResultFull && MayContinue));
 
     /// <summary>Ends the command as NotFound and returns true, if earlier commands of the batch have left no room for the longest entry.</summary>
     public bool TrySkip() =>

@@ -133,7 +133,7 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
         var count = trim.Count(entries.Count + (added is null ? 0 : 1), belowMinId + (added < trim.MinId ? 1 : 0));
         if (added is not null && count > 0 && MayKeepRun(trim, count))
             count -= context.Collection.FindRecord(entries.Start + count, context.ValueScratch).Before;
-        var removed = RemoveAll(mayStop: trim.Limit > 0, entries.Take(count));
+        var removed = RemoveAll(mayStop: trim.Limit > 0 && !context.IsInScript, entries.Take(count));
         var isAddedTrimmed = count > entries.Count && removed == entries.Count;
         var last = isAddedTrimmed ? added.GetValueOrDefault() : _stream.LastIdOf(entries.Take(removed));
         if (last > head.MaxTrimmedId)
@@ -159,7 +159,7 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
     /// </summary>
     private readonly bool MayKeepRun(StreamTrim trim, long count) =>
         trim is { MaxLength: >= MinRoundedLength, MinId: (0, 0), Limit: < long.MaxValue } && count < trim.Limit
-        && context.Collection.Runs.IsActive && context.Partition.Quota is { MaxBytes: 0, MaxElements: 0 };
+        && context.Collection.Runs.IsActive && context.Partition.Quota is { MaxBytes: 0, MaxElements: 0 } && !context.IsInScript;
 
     private readonly bool CanRemoveEach(scoped ReadOnlySpan<Positions> ranges, long count) =>
         (2 * count) + OtherAccesses <= context.Meter.AccessesLeft && !(count > MaxKept && HaveLongNames(ranges))

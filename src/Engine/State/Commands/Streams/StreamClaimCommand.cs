@@ -7,7 +7,7 @@ namespace RaftKv.Engine.State.Commands.Streams;
 
 /// <summary>
 /// Gives pending entries of a group to a consumer, like Redis XCLAIM and XAUTOCLAIM. Those that are no longer in the stream cease to be pending.
-/// A search ends early rather than exceed a ceiling. A claim may exceed the quota (<see cref="QuotaCheck.AllowOverdraft"/>).
+/// Outside scripts, a search ends early rather than exceed a ceiling. A claim may exceed the quota (<see cref="QuotaCheck.AllowOverdraft"/>).
 /// Result: Ok, the claimed and the deleted entries (<see cref="ReadEntries"/>), then the id at which the search can continue, or 0-0
 /// (<see cref="StreamId.Read"/>); or a <see cref="StreamRefusal"/>.
 /// Body: <see cref="StreamClock"/>, <see cref="StreamClaim"/>, key, group and consumer (length, bytes each), ids (16 each) to the end.
@@ -83,7 +83,7 @@ public readonly ref struct StreamClaimCommand : IRecordCommand<StreamClaimComman
         var pending = stream.Find(StreamNames.Pending(Group), Claim.Search);
         var (at, end) = (pending.Start, pending.Take(MaxSearched).End);
         for (var found = 0L; at < end && found < Claim.Search.MaxCount && stream.HasRoom(start, SearchBytes)
-            && (at == pending.Start || context.Meter.HasRoom) && context.Collection.TryGetNameAt(at, out var name); at++)
+            && (at == pending.Start || stream.MayContinue) && context.Collection.TryGetNameAt(at, out var name); at++)
             found += TryClaim(context, stream, changes, StreamId.Read(name), claimed) ? 1 : 0;
         context.Reply.Buffer.WriteId(stream.FirstIdOf(new(at, pending.End - at)));
 

@@ -7,7 +7,7 @@ namespace RaftKv.Engine.State.Commands.Streams;
 
 /// <summary>
 /// Delivers entries to a consumer of a group, like Redis XREADGROUP: new ones, or again those that are pending for it. It delivers fewer than
-/// requested rather than exceed a ceiling. It may exceed the quota (<see cref="QuotaCheck.AllowOverdraft"/>).
+/// requested rather than exceed a ceiling, except in a script. It may exceed the quota (<see cref="QuotaCheck.AllowOverdraft"/>).
 /// Result: Ok and <see cref="StreamEntries"/>, a <see cref="StreamRefusal"/>, or NotFound if it was skipped (<see cref="OpenStream.TrySkip"/>).
 /// Body: <see cref="StreamClock"/>, whether pending entries are read (1), the id before them (16), maximum number (8) and bytes (4), whether new
 /// entries become pending (1), whether it may be skipped (1), key, group and consumer (length, bytes each).
@@ -92,7 +92,7 @@ public readonly ref struct StreamDeliverCommand : IRecordCommand<StreamDeliverCo
         if (PendingAfter is { } after)
             DeliverAgain(context, stream, changes, after, now);
         else
-            DeliverNew(context, stream, changes, group, now, room);
+            DeliverNew(context, stream, changes, group, now, context.IsInScript ? long.MaxValue : room);
         if (context.Reply.Buffer.Length > start || (PendingAfter is not null && !stream.Contains(StreamNames.Consumer(Group, Consumer))))
             changes.PutConsumer(Group, Consumer, now);
         changes.Save();
@@ -111,7 +111,7 @@ public readonly ref struct StreamDeliverCommand : IRecordCommand<StreamDeliverCo
         var (entries, start) = (stream.Find(StreamNames.Entries, StreamRange.After(group.LastId)).Take(MaxCount), context.Reply.Buffer.Length);
         if (entries.Count == 0)
             return;
-        if (NeedsAcknowledgement)
+        if (NeedsAcknowledgement && !context.IsInScript)
             entries = entries.Take(CountFitting(context, entries.Count));
         // A third of the quota's room leaves enough for the last entry and the consumer.
         var (progress, maxWritten) = (stream.ReadProgress(stream.Entries), context.Meter.WrittenBytes + Math.Max(room / 3, 0));

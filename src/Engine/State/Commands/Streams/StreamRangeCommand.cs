@@ -36,7 +36,7 @@ public readonly ref struct StreamRangeCommand : IRecordCommand<StreamRangeComman
 
     /// <summary>
     /// Appends the command to <paramref name="into"/>. Unless <paramref name="maxBytes"/> is <see cref="Whole"/>, the page ends after so many
-    /// bytes, or before it would exceed a ceiling. It has at least one entry.
+    /// bytes, or outside scripts before it would exceed a ceiling. It has at least one entry.
     /// </summary>
     public static void Encode(
         PooledBuffer into, ReadOnlySpan<byte> key, StreamRange range, uint maxBytes = Whole, bool isDescending = false, bool canSkip = false)
