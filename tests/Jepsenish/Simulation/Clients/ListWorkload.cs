@@ -26,6 +26,9 @@ internal sealed class ListWorkload(Cluster cluster) : IWorkload
     private int _values;
     private int _transactions;
 
+    /// <summary>In this simulation only, two databases in one group have the same keys. No script could predict its results there.</summary>
+    private int DatabaseCount => cluster.Options.Workloads.HasFlag(WorkloadKinds.Scripts) ? Math.Min(3, cluster.Options.Groups) : 3;
+
     /// <summary>Returns the group that holds the keys of a client's database. Database 0 is in the client's own group.</summary>
     public static uint GroupOfDatabase(SimulationOptions options, uint group, int database) =>
         1 + ((group - 1 + (uint)database) % (uint)options.Groups);
@@ -38,7 +41,7 @@ internal sealed class ListWorkload(Cluster cluster) : IWorkload
         for (var i = client.Random.Between(1, 4); i > 0; i--)
         {
             var key = Key(generation, client.Random.Below(cluster.Options.Keys));
-            steps.Add(new ListStep(key, client.Random.Chance(500) ? ++_values : null) { Database = _databases?.Below(3) ?? 0 });
+            steps.Add(new ListStep(key, client.Random.Chance(500) ? ++_values : null) { Database = _databases?.Below(DatabaseCount) ?? 0 });
         }
 
         if (_databases?.Chance(500) is true && !await LockAsync(client, steps))
