@@ -40,6 +40,7 @@ public static class Sometimes
     public const string JointEntered = "a joint configuration is appended";
     public const string JointLeft = "a joint configuration ends";
     public const string RemovedLeaderWent = "a removed leader transfers its leadership and stops";
+    public const string ScriptStarved = "a script is mispredicted again and again";
     public const string LargeWriteWaits = "a large write waits for those of other partitions";
     public const string BacklogWaits = "an old entry waits for older ones of other groups";
     public const string ProposalOverloaded = "a proposal is refused because too many bytes are uncommitted";

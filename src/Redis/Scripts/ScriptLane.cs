@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
@@ -24,6 +25,9 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
 
     /// <summary>After so many conflicts, the mispredicted job leaves the lane. It may never succeed, and the other jobs would fail with it.</summary>
     private const int MaxSharedConflicts = 8;
+
+    /// <summary>So many conflicts in a round suggest a prediction that no commit can meet.</summary>
+    private const int StarvingConflicts = 100;
 
     /// <summary>Maximum number of runs in a round that are stopped, for example at a limit, while their keys change.</summary>
     private const int MaxOverruns = 3;
@@ -178,6 +182,8 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
 
                 if (call.IsUnpredictable && conflicts >= ManyConflicts)
                     throw new ScriptStopException("ERR a script cannot use RANDOMKEY or SCAN with TYPE on keys it has written; nothing was changed");
+                if (conflicts == StarvingConflicts)
+                    Sometimes.Reached(Sometimes.ScriptStarved);
                 if (conflicts >= MaxSharedConflicts)
                     _running[call.Job].RequireLongRun();
                 assumes &= !call.IsAssumed;

@@ -90,6 +90,8 @@ internal sealed class Simulation
         try
         {
             Drive();
+            if (markers.ContainsKey(Sometimes.ScriptStarved))
+                failure = Sometimes.ScriptStarved;
         }
         catch (SimulationViolationException e)
         {

@@ -36,6 +36,7 @@ internal sealed class SimulationTally
         [Sometimes.LogsContradicted] = "no random fault sets a disk back to an earlier copy, and a damaged log rarely causes it",
         [Sometimes.ApplyHalted] = "only scripts make defects",
         [Sometimes.ApplyResumed] = "only scripts make defects",
+        [Sometimes.ScriptStarved] = "a run that reaches it fails",
         [Sometimes.LimitExceeded] = "values of tens of MiB would make its runs slow",
         [Sometimes.OutcomeCancelled] = "no command of RESP asks for outcomes",
         [Sometimes.DuplicateForgotten] = "nodes have fewer writes outstanding than sessions remember",
