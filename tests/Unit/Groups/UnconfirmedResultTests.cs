@@ -136,6 +136,21 @@ public sealed class UnconfirmedResultTests : IDisposable
         Assert.Equal((OperationStatus.Unavailable, last), (confirmation.Status, _leader.Replica.Core.LastIndex));
     }
 
+    [Theory]
+    [InlineData(0, OperationStatus.Completed)]
+    [InlineData(1, OperationStatus.Unavailable)]
+    public void A_command_may_fill_a_frame_to_the_last_byte(int excess, OperationStatus expected)
+    {
+        using var empty = new PooledBuffer();
+        Put(0)(empty);
+        _leader.MaxFrameBytes = 1024;
+        var length = PeerOutbox.LargestCommandIn(_leader.MaxFrameBytes) + excess;
+        var write = _leader.Ask(Put(length - empty.Length));
+        Assert.Equal(length, write.Command.Length);
+        _leader.Run(20);
+        Assert.Equal(expected, write.Status);
+    }
+
     [Fact]
     public void An_unanswered_write_of_another_tenant_keeps_no_room()
     {

@@ -152,6 +152,17 @@ public sealed class StreamCommandTests : IDisposable
         Assert.Equal(2 * (size + 2), _group.Run(UsageCommand.Encode).UsedElements);
     }
 
+    [Fact]
+    public void A_search_that_claims_nothing_ends_before_the_ceiling_of_its_batch()
+    {
+        _group.AddEntries("s", 2_000);
+        _group.Apply(Group("s", GroupChange.Create));
+        _group.Apply(Deliver("s"));
+        var claim = new StreamClaim { MinIdle = 3_600_000, Search = StreamRange.All };
+        var batch = Batch([Spend(CommandLimits.AccessCeiling - 500), into => StreamClaimCommand.Encode(into, "s"u8, "g"u8, "other"u8, claim)]);
+        Assert.Equal(ResultStatus.Ok, _group.Run(batch).Status);
+    }
+
     [Theory]
     [InlineData(GroupChange.Destroy, true)]
     [InlineData(GroupChange.RemoveConsumer, true)]
