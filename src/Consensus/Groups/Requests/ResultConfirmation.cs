@@ -55,7 +55,7 @@ internal sealed class ResultConfirmation(OutstandingWrites outstanding, NodeSess
         Route = new PartitionRoute(group.Group, 0);
         Status = OperationStatus.Pending;
         Deadline = group.Now + group.Configuration.OverdueAfter(Timeout);
-        // Half of a frame stays for the ended writes. Further votes wait for the next command.
+        // Votes take at most half of a frame, and further ones wait. The other ranges are the gaps between at most MaxGroupWrites writes.
         _sentVotes = Math.Min(_answeredVotes.Count, group.Outbox.LargestCommand / 2 / ConfirmResultsCommand.RangeBytes);
         _receivedBytes = _sentVotes < _answeredVotes.Count ? DueBytes : 0;
         ConfirmResultsCommand.Encode(Command);
