@@ -100,8 +100,8 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         }
         catch (Exception e) when (e is TransactionConflictException or UnavailableException or ObjectDisposedException)
         {
-            Fail(first, e is TransactionConflictException ? "TRYAGAIN the keys stayed busy, or their group has not answered; nothing was changed"
-                : ScriptAttempt.TimedOut);
+            Fail(first, e is TransactionConflictException
+                ? "TRYAGAIN keys changed or expired in each run, or their group has not answered; nothing was changed" : ScriptAttempt.TimedOut);
         }
 #pragma warning disable CA1031 // a defect ends the connections of its jobs, and the lane continues
         catch (Exception defect)

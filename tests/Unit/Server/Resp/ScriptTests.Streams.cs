@@ -41,6 +41,20 @@ public sealed partial class ScriptTests
         Assert.Equal(":5", await RunAsync(Eval($"for i = 1, 17 do redis.call('SETRANGE', 'long', i, 'y') end return {count}")));
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(17)]
+    public async Task A_script_sees_the_rest_of_a_long_stream_that_it_has_trimmed(int writtenMebibytes)
+    {
+        await FillStreamAsync(0, new TenantSettings());
+        for (var i = 0; i < 11; i++)
+            await RunAsync(Eval("for i = 1, 950 do redis.call('XADD', 'k', '*', 'f', i) end"));
+        await RunAsync($"SETRANGE long {1 << 20} x");
+        var seen = await RunAsync(Eval($"for i = 1, {writtenMebibytes} do redis.call('SETRANGE', 'long', i, 'y') end "
+            + "redis.call('XTRIM', 'k', 'MAXLEN', 5) return {redis.call('XLEN', 'k'), redis.call('MEMORY', 'USAGE', 'k')}"));
+        Assert.Equal($"*2 :5 {await RunAsync("MEMORY USAGE k")}", seen);
+    }
+
     private async Task FillStreamAsync(int entries, TenantSettings settings)
     {
         var token = await TurnAsync(_fixture.CreateTenantAsync("orders", settings));

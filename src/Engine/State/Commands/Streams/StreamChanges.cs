@@ -96,11 +96,14 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
         var (all, removed) = (0L, 0L);
         foreach (var range in ranges)
             all += range.Count;
+        var kept = context.Collection.Count - all;
         var canUseRanges = all >= CollectionWriter.MinRange && context.CollectionWriter.CanRemoveRange;
+        // A rehearsal cannot remove ranges. Its copy can make the stream small, which later results show, so the commit copies too.
+        if (context.IsInScript && IsCopyBetter(ranges, all, kept) && (_isRebuilt = TryPutOthers(ranges)))
+            return all;
         if (canUseRanges && !context.Records.IsExporting(context.PartitionNumber))
             return RemoveAsRanges(ranges, all);
-        var kept = context.Collection.Count - all;
-        var shouldCopy = context.Meter.HasRoom && (ShouldCopy(all, kept) || (all > MaxKept && kept <= MaxKept && HaveLongNames(ranges)));
+        var shouldCopy = !context.IsInScript && context.Meter.HasRoom && IsCopyBetter(ranges, all, kept);
         shouldCopy &= !canUseRanges || context.Meter.HasMemoryFor(MaxKeptBytes, MaxKeptBytes, 3 * kept);
         if (shouldCopy && (_isRebuilt = TryPutOthers(ranges)))
             return all;
@@ -160,6 +163,9 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
     private readonly bool MayKeepRun(StreamTrim trim, long count) =>
         trim is { MaxLength: >= MinRoundedLength, MinId: (0, 0), Limit: < long.MaxValue } && count < trim.Limit
         && context.Collection.Runs.IsActive && context.Partition.Quota is { MaxBytes: 0, MaxElements: 0 } && !context.IsInScript;
+
+    private readonly bool IsCopyBetter(scoped ReadOnlySpan<Positions> ranges, long removed, long kept) =>
+        ShouldCopy(removed, kept) || (removed > MaxKept && kept <= MaxKept && HaveLongNames(ranges));
 
     private readonly bool CanRemoveEach(scoped ReadOnlySpan<Positions> ranges, long count) =>
         (2 * count) + OtherAccesses <= context.Meter.AccessesLeft && !(count > MaxKept && HaveLongNames(ranges))
