@@ -87,7 +87,7 @@ public sealed class CommandLimits
         CeilingKind.Writes => $"The command would write more than the limit of {WriteCeiling} bytes.",
         CeilingKind.Reads => $"The command would read more than the limit of {ReadCeiling} bytes.",
         CeilingKind.TrimmedEntries =>
-            "The command would trim too many entries at once. Trim the stream in steps: repeat XTRIM with ~ and a LIMIT above 0 until it returns 0.",
+            "The command would trim too many entries at once. Trim the stream in steps: repeat XTRIM with ~ and LIMIT 10000 until it returns 0.",
         CeilingKind.PendingEntries =>
             "The command would remove too many pending entries or consumers at once. Remove them in pieces first, with XACK and XGROUP DELCONSUMER.",
         CeilingKind.CombinedMembers => Describe(CeilingKind.Accesses)

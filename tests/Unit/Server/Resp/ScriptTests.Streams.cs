@@ -42,13 +42,16 @@ public sealed partial class ScriptTests
     }
 
     [Theory]
-    [InlineData(0)]
-    [InlineData(17)]
-    public async Task A_script_sees_the_rest_of_a_long_stream_that_it_has_trimmed(int writtenMebibytes)
+    [InlineData(0, 1)]
+    [InlineData(17, 1)]
+    [InlineData(0, 300)]
+    [InlineData(30, 500_000)]
+    public async Task A_script_sees_the_rest_of_a_long_stream_that_it_has_trimmed(int writtenMebibytes, int keptLength)
     {
         await FillStreamAsync(0, new TenantSettings());
         for (var i = 0; i < 11; i++)
             await RunAsync(Eval("for i = 1, 950 do redis.call('XADD', 'k', '*', 'f', i) end"));
+        await RunAsync(Eval($"for i = 1, 5 do redis.call('XADD', 'k', '*', 'f', string.rep('v', {keptLength})) end"));
         await RunAsync($"SETRANGE long {1 << 20} x");
         var seen = await RunAsync(Eval($"for i = 1, {writtenMebibytes} do redis.call('SETRANGE', 'long', i, 'y') end "
             + "redis.call('XTRIM', 'k', 'MAXLEN', 5) return {redis.call('XLEN', 'k'), redis.call('MEMORY', 'USAGE', 'k')}"));

@@ -98,14 +98,14 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
             all += range.Count;
         var kept = context.Collection.Count - all;
         var canUseRanges = all >= CollectionWriter.MinRange && context.CollectionWriter.CanRemoveRange;
-        // A rehearsal cannot remove ranges. Its copy can make the stream small, which later results show, so the commit copies too.
-        if (context.IsInScript && IsCopyBetter(ranges, all, kept) && (_isRebuilt = TryPutOthers(ranges)))
+        // A rehearsal cannot remove ranges. If its copy makes the stream small, which later results show, the commit must copy too.
+        if (context.IsInScript && IsCopyBetter(ranges, all, kept) && (_isRebuilt = TryPutOthers(ranges, CollectionWriter.MaxSmallBytes)))
             return all;
         if (canUseRanges && !context.Records.IsExporting(context.PartitionNumber))
             return RemoveAsRanges(ranges, all);
-        var shouldCopy = !context.IsInScript && context.Meter.HasRoom && IsCopyBetter(ranges, all, kept);
+        var shouldCopy = context.Meter.HasRoom && IsCopyBetter(ranges, all, kept);
         shouldCopy &= !canUseRanges || context.Meter.HasMemoryFor(MaxKeptBytes, MaxKeptBytes, 3 * kept);
-        if (shouldCopy && (_isRebuilt = TryPutOthers(ranges)))
+        if (shouldCopy && (_isRebuilt = TryPutOthers(ranges, MaxKeptBytes)))
             return all;
         // The move starts again, which is better only than a refusal.
         if (canUseRanges && !mayStop && !CanRemoveEach(ranges, all))
@@ -194,7 +194,7 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
     }
 
     /// <summary>Puts the elements outside of the ranges again. Returns false, and puts none, if they have too many bytes.</summary>
-    private readonly bool TryPutOthers(scoped ReadOnlySpan<Positions> ranges)
+    private readonly bool TryPutOthers(scoped ReadOnlySpan<Positions> ranges, int maxBytes)
     {
         var (elements, names, bytes) = (context.Collection, new List<byte[]>(), 0L);
         for (var (at, next) = (0L, 0); ; at++)
@@ -204,7 +204,7 @@ internal ref struct StreamChanges(CommandContext context, OpenStream stream)
             if (!elements.TryGetNameAt(at, out var name))
                 break;
             names.Add(name.ToArray());
-            if ((bytes += names[^1].Length + elements.GetLength(names[^1])) > MaxKeptBytes)
+            if ((bytes += names[^1].Length + elements.GetLength(names[^1])) > maxBytes)
                 return false;
         }
 
