@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Watches;
 
@@ -52,7 +53,7 @@ internal sealed partial class CacheWatch(Tenant tenant, string keyPrefix, LocalC
 
             copies.SetWatched(false);
             _firstAttempt.TrySetResult();
-            await Task.Delay(pause, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(pause, Ambient.Time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             tags.ForgetEchoes();
         }
 

@@ -4,6 +4,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 
 namespace RaftKv.Caching;
@@ -25,7 +26,7 @@ internal sealed class CacheWatchService(IServiceProvider services) : IHostedServ
             new LocalTags(new HybridCaches(FindCaches, logger)),
             logger);
         // The watch must not keep the execution context of the request that starts it.
-        ThreadPool.UnsafeQueueUserWorkItem(stop => _ = watch.RunAsync(stop), _stop.Token, preferLocal: false);
+        Ambient.Post(stop => _ = watch.RunAsync(stop), _stop.Token);
         return watch;
     }
 

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Text;
 using Microsoft.Extensions.Caching.Distributed;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Keys;
 
@@ -187,7 +188,7 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
                 // The pool soon replaces a thread that waits for a task, but not one that waits in the semaphore.
 #pragma warning disable CA1849 // an asynchronous wait continues on the pool, whose threads may all be blocked in such calls
                 if (mayBlock)
-                    waiting.Wait(CancellationToken.None);
+                    waiting.ForBlocking().Wait(CancellationToken.None);
 #pragma warning restore CA1849
                 await waiting.ConfigureAwait(false);
             }

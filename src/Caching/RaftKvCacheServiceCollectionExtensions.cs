@@ -2,6 +2,7 @@ using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 
 namespace RaftKv.Caching;
@@ -38,7 +39,7 @@ public static class RaftKvCacheServiceCollectionExtensions
             ? provider.GetRequiredService<Tenant>()
             : provider.GetKeyedService<Tenant>(name)
                 ?? throw new InvalidOperationException($"The tenant '{name}' of the cache is not registered: call AddTenant(\"{name}\").");
-        var cache = new RaftKvCache(tenant, options.KeyPrefix, provider.GetService<TimeProvider>() ?? TimeProvider.System);
+        var cache = new RaftKvCache(tenant, options.KeyPrefix, provider.GetService<TimeProvider>() ?? Ambient.Time);
         var watches = provider.GetRequiredService<CacheWatchService>();
         return options.InvalidateLocalCopies ? new WatchedCache(cache, () => watches.StartWatch(tenant, options.KeyPrefix)) : cache;
     }

@@ -1,8 +1,8 @@
-using System.Diagnostics;
 using Microsoft.AspNetCore.DataProtection.AuthenticatedEncryption;
 using Microsoft.AspNetCore.DataProtection.KeyManagement;
 using Microsoft.AspNetCore.DataProtection.KeyManagement.Internal;
 using Microsoft.Extensions.Logging;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 
 namespace RaftKv.Caching;
@@ -53,7 +53,7 @@ internal sealed partial class WatchedKeyRing(
         var ring = new Ring(this, _provider.GetCurrentKeyRing());
         // The watch must not keep the execution context of the request that starts it.
         if (!Volatile.Read(ref _isWatching) && !Interlocked.Exchange(ref _isWatching, true))
-            ThreadPool.UnsafeQueueUserWorkItem(stop => _ = WatchAsync(stop), _stop.Token, preferLocal: false);
+            Ambient.Post(stop => _ = WatchAsync(stop), _stop.Token);
         return ring;
     }
 
@@ -63,8 +63,7 @@ internal sealed partial class WatchedKeyRing(
     {
         for (var failures = 0; !stop.IsCancellationRequested;)
         {
-            using var round = CancellationTokenSource.CreateLinkedTokenSource(stop);
-            round.CancelAfter(WatchTime);
+            using var round = new TimeLimit(WatchTime, stop);
             try
             {
                 var isFirst = true;
@@ -86,7 +85,7 @@ internal sealed partial class WatchedKeyRing(
                 if (++failures == 2)
                     LogNotWatched(logger, e.Message);
                 if (failures > 1)
-                    await Task.Delay(RetryInterval, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                    await Task.Delay(RetryInterval, Ambient.Time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
     }
@@ -123,7 +122,7 @@ internal sealed partial class WatchedKeyRing(
 
     private void Read()
     {
-        var began = Stopwatch.GetTimestamp();
+        var began = Ambient.Time.GetTimestamp();
         try
         {
             var stored = manager.GetAllKeys().ToDictionary(key => key.KeyId, IKey? (key) => key);
@@ -133,22 +132,22 @@ internal sealed partial class WatchedKeyRing(
         }
         finally
         {
-            Volatile.Write(ref _readUntil, Stopwatch.GetElapsedTime(began) < SlowRead
-                ? Math.Max(began, _nextRead) : Stopwatch.GetTimestamp() + (long)(ReadPause.TotalSeconds * Stopwatch.Frequency));
+            Volatile.Write(ref _readUntil, Ambient.Time.GetElapsedTime(began) < SlowRead
+                ? Math.Max(began, _nextRead) : Ambient.Time.GetTimestamp() + (long)(ReadPause.TotalSeconds * Ambient.Time.TimestampFrequency));
         }
     }
 
     /// <summary>Looks for a key that the watch may not have reported yet. Concurrent callers share a read.</summary>
     private IKey? FindUnknown(Guid id)
     {
-        var asked = Stopwatch.GetTimestamp();
+        var asked = Ambient.Time.GetTimestamp();
         if (Volatile.Read(ref _readUntil) > asked)
             return _stored.GetValueOrDefault(id);
         lock (_reading)
         {
             if (_readUntil <= asked)
             {
-                _nextRead = Math.Max(_nextRead, asked - ((ReadBurst - 1) * Stopwatch.Frequency)) + Stopwatch.Frequency;
+                _nextRead = Math.Max(_nextRead, asked - ((ReadBurst - 1) * Ambient.Time.TimestampFrequency)) + Ambient.Time.TimestampFrequency;
                 Read();
             }
 

@@ -1,3 +1,5 @@
+using RaftKv.Engine;
+
 namespace RaftKv.Testing;
 
 /// <summary>
@@ -26,10 +28,10 @@ public sealed class TestClock : TimeProvider
     private TimeSpan Advanced => TimeSpan.FromTicks(Volatile.Read(ref _advancedTicks));
 
     /// <summary>Returns the date and time of the cluster.</summary>
-    public override DateTimeOffset GetUtcNow() => System.GetUtcNow() + Advanced;
+    public override DateTimeOffset GetUtcNow() => Ambient.Time.GetUtcNow() + Advanced;
 
     /// <summary>Returns a timestamp that grows with the time of the cluster.</summary>
-    public override long GetTimestamp() => (System.GetElapsedTime(0) + Advanced).Ticks;
+    public override long GetTimestamp() => (Ambient.Time.GetElapsedTime(0) + Advanced).Ticks;
 
     /// <summary>Creates a timer that fires by this clock.</summary>
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
@@ -97,7 +99,7 @@ public sealed class TestClock : TimeProvider
         public ClockTimer(TestClock clock, TimerCallback callback, object? state)
         {
             (_clock, _callback, _state) = (clock, callback, state);
-            _wake = System.CreateTimer(static timer => ((ClockTimer)timer!).Fire(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+            _wake = Ambient.Time.CreateTimer(static timer => ((ClockTimer)timer!).Fire(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         }
 
         /// <summary>Timestamp of the next call.</summary>

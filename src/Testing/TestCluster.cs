@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Raft;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Node;
@@ -47,7 +47,7 @@ public sealed class TestCluster : IAsyncDisposable
         {
             var options = new RaftKvOptions
             {
-                Groups = 2, Shards = 1, LogSegmentBytes = 1 << 20, CheckpointBytes = 16 << 20, RetainedLogBytes = 4 << 20,
+                Groups = 2, Shards = 1, LogSegmentBytes = 1 << 20, CheckpointBytes = 16 << 20, RetainedLogBytes = 4 << 20, HasOwnMemory = true,
             };
             configure?.Invoke(options);
             _hasCommands |= options.Commands.Names.Any();
@@ -73,7 +73,7 @@ public sealed class TestCluster : IAsyncDisposable
         get
         {
             TestNode? leader = null;
-            SpinWait.SpinUntil(() => (leader = FindLeader()) is not null || !CanElectLeader(), MaxElection);
+            Ambient.WaitUntil(() => (leader = FindLeader()) is not null || !CanElectLeader(), MaxElection);
             return leader ?? throw new InvalidOperationException("The cluster has no leader at the moment. A write to it waits until there is one.");
         }
     }
@@ -166,15 +166,15 @@ public sealed class TestCluster : IAsyncDisposable
     /// <summary>Returns a group whose replicas have applied the same entries with different effects; null if there is none.</summary>
     private async Task<uint?> FindDifferingGroupAsync()
     {
-        for (var began = Stopwatch.GetTimestamp(); ;)
+        for (var began = Ambient.Time.GetTimestamp(); ;)
         {
             var states = await Task.WhenAll(Nodes.Where(n => n.IsReachable).Select(n => n.ReadStatesAsync())).ConfigureAwait(false);
             var groups = states.SelectMany(s => s).ToLookup(s => s.Key, s => s.Value);
             if (groups.FirstOrDefault(g => g.GroupBy(s => s.Index).Any(same => same.Distinct().Count() > 1)) is { } differing)
                 return differing.Key;
-            if (groups.All(g => g.Distinct().Count() == 1) || Stopwatch.GetElapsedTime(began) > MaxLag)
+            if (groups.All(g => g.Distinct().Count() == 1) || Ambient.Time.GetElapsedTime(began) > MaxLag)
                 return null;
-            await Task.Delay(1).ConfigureAwait(false);
+            await Task.Delay(TimeSpan.FromMilliseconds(1), Ambient.Time).ConfigureAwait(false);
         }
     }
 

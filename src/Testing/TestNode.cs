@@ -31,7 +31,10 @@ public sealed class TestNode
     private readonly ulong _number;
     private readonly Lock _gate = new();
     private readonly ConcurrentQueue<LockRenewer> _formerRenewers = new();
-    private ManualResetEventSlim? _pause;
+    private INodeDriver? _driver;
+
+    // Ends the pause; null if the node is not paused.
+    private Action? _resume;
     private volatile Task _closed = Task.CompletedTask;
     private volatile bool _isStarted;
     private RaftKvNode _node;
@@ -60,7 +63,7 @@ public sealed class TestNode
     internal TestCluster Cluster { get; init; } = null!;
 
     /// <summary>True while the node is paused.</summary>
-    internal bool IsPaused => Volatile.Read(ref _pause) is not null;
+    internal bool IsPaused => Volatile.Read(ref _resume) is not null;
 
     /// <summary>True if the node runs and can reach the others.</summary>
     internal bool IsReachable => IsRunning && !IsPaused && !_network.IsIsolated(_number);
@@ -113,26 +116,8 @@ public sealed class TestNode
         {
             if (!IsRunning)
                 throw new InvalidOperationException($"Node {Name} does not run.");
-            if (IsPaused)
-                return;
-            var pause = new ManualResetEventSlim();
-            var begun = Node.Runtime.Shards.Select(shard =>
-            {
-                var waits = new TaskCompletionSource();
-                shard.Inbox.Post(() =>
-                {
-                    waits.SetResult();
-                    pause.Wait();
-                });
-                return waits.Task;
-            });
-            if (Task.WaitAny(_closed, Node.Failure, Task.WhenAll(begun)) < 2)
-            {
-                pause.Set();
-                throw new InvalidOperationException($"Node {Name} does not run.");
-            }
-
-            Volatile.Write(ref _pause, pause);
+            if (!IsPaused)
+                Volatile.Write(ref _resume, INodeSimulator.Current?.Suspend(_driver!) ?? BlockShards());
         }
     }
 
@@ -140,7 +125,7 @@ public sealed class TestNode
     public void Resume()
     {
         lock (_gate)
-            Interlocked.Exchange(ref _pause, null)?.Set();
+            Interlocked.Exchange(ref _resume, null)?.Invoke();
     }
 
     /// <summary>
@@ -199,6 +184,29 @@ public sealed class TestNode
         return states;
     }
 
+    /// <summary>Blocks the threads of the shards, and returns the action that releases them.</summary>
+    private Action BlockShards()
+    {
+        var pause = new ManualResetEventSlim();
+        var begun = Node.Runtime.Shards.Select(shard =>
+        {
+            var waits = new TaskCompletionSource();
+            shard.Inbox.Post(() =>
+            {
+                waits.SetResult();
+                pause.Wait();
+            });
+            return waits.Task;
+        });
+        if (Task.WaitAny(_closed, Node.Failure, Task.WhenAll(begun)) < 2)
+        {
+            pause.Set();
+            throw new InvalidOperationException($"Node {Name} does not run.");
+        }
+
+        return pause.Set;
+    }
+
     private async Task RunOnShardsAsync(Action<Shard> work) => await Task.WhenAll(Node.Runtime.Shards.Select(shard =>
     {
         var done = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -240,11 +248,12 @@ public sealed class TestNode
                 Files = _disk,
                 Locks = _disk,
                 Clock = _clock,
-                RandomNumber = static () => (ulong)Random.Shared.NextInt64(1, long.MaxValue),
+                Memory = Node.Parts.Memory,
+                RandomNumber = static () => (ulong)Ambient.Random.NextInt64(1, long.MaxValue),
                 OpenStore = (path, _) => Task.FromResult<IStateStore>(MemoryStateStore.Open(_disk, path)),
                 Bind = (own, registry, versions, starts, handler) =>
                     transport = new MemoryTransport(_network, new HandshakeRules(own, registry, versions, starts), handler),
-                MakeDriver = shards => new ThreadedDriver(_clock, shards),
+                MakeDriver = shards => _driver = INodeSimulator.Current?.CreateDriver(shards) ?? new ThreadedDriver(_clock, shards),
                 // The transport in memory does not disconnect a paused node.
                 Adjust = static configuration => configuration with { Raft = configuration.Raft with { BusyTimeout = 0 } },
                 AdjustLog = static options => options with { FirstSegmentSize = 64 << 10 },

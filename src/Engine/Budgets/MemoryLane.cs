@@ -49,7 +49,7 @@ public sealed class MemoryLane(Func<long> limit)
     /// <summary>Time after which <see cref="Reservation.TryResizeAsync"/> gives up, unless another tenant has its turn.</summary>
     public TimeSpan WaitTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
-    internal TimeProvider Clock { get; init; } = TimeProvider.System;
+    internal TimeProvider Clock { get; init; } = Ambient.Time;
 
     private long Free => Limit - _used + (_exempt?.Bytes ?? 0);
 

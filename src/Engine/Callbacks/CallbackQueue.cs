@@ -2,7 +2,7 @@ namespace RaftKv.Engine.Callbacks;
 
 /// <summary>
 /// Passes items in order to code of the application, on a thread that exists while items arrive. It is no thread of the pool, which the
-/// application may have exhausted. Thread-safe.
+/// application may have exhausted. A simulation has one thread, and delivers each item at once. Thread-safe.
 /// </summary>
 /// <remarks>Invariant: a callback that blocks or throws loses items, and never delays <see cref="Post"/> (CallbackQueueTests).</remarks>
 /// <param name="name">Name of the thread.</param>
@@ -37,6 +37,12 @@ public sealed class CallbackQueue<T>(string name, int capacity, int pause, Actio
     /// <summary>Queues an item, or drops it. Important items may exceed the capacity by an eighth.</summary>
     public void Post(in T item, bool isImportant = false)
     {
+        if (Ambient.Simulator is not null)
+        {
+            Deliver(item);
+            return;
+        }
+
         lock (_gate)
         {
             if (_posted - _delivered < capacity + (isImportant ? capacity / 8 : 0) && TryAdd(item))
@@ -53,6 +59,8 @@ public sealed class CallbackQueue<T>(string name, int capacity, int pause, Actio
     /// <summary>Waits until the items that were posted before are delivered. A callback that hangs delays only the first flush.</summary>
     public void Flush()
     {
+        if (Ambient.Simulator is not null)
+            return;
         var end = Environment.TickCount64 + FlushTime;
         lock (_gate)
         {

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using RaftKv.Engine;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Audit;
@@ -58,7 +59,7 @@ internal sealed class AuditTrail(Catalogue catalogue, string node, CancellationT
     // True while an action is being recorded. The methods that it calls are not recorded again.
     private static readonly AsyncLocal<bool> IsRecorded = new();
 
-    private readonly string _suffix = Guid.NewGuid().ToString("N")[..8];
+    private readonly string _suffix = Ambient.NewGuid().ToString("N")[..8];
     private int _count;
     private int _waiting;
 

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
+using RaftKv.Engine;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Settings;
 
@@ -77,7 +78,7 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
     /// <summary>Asks all known addresses at once, and leaves if a member reports the removal of this node.</summary>
     private async Task AskForRemovalAsync()
     {
-        using var limit = new CancellationTokenSource(MaxStartDelay);
+        using var limit = new TimeLimit(MaxStartDelay);
         var (identity, token) = (node.Directory.Identity, limit.Token);
         var request = new JoinRequest(identity.Name, "", MemberOf: identity.Cluster, Number: _self);
         List<Task> questions = [];

@@ -1,5 +1,3 @@
-using System.Buffers.Binary;
-using System.Security.Cryptography;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Clock;
@@ -9,6 +7,7 @@ using RaftKv.Consensus.Groups.Shards;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Consensus.Transport;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.State.Machine;
@@ -45,24 +44,27 @@ internal sealed class SurvivorRecovery
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
 
-    private readonly RetryingFileSystem _files = new(new PhysicalFileSystem());
+    private readonly IFileSystem _disk;
+    private readonly RetryingFileSystem _files;
     private readonly string _directory;
     private readonly NodeIdentity _identity;
     private readonly RaftKvOptions _keys;
 
-    private SurvivorRecovery(string directory, NodeIdentity identity, RaftKvOptions keys) =>
-        (_directory, _identity, _keys) = (directory, identity, keys);
+    private SurvivorRecovery(IFileSystem disk, string directory, NodeIdentity identity, RaftKvOptions keys) =>
+        (_disk, _files, _directory, _identity, _keys) = (disk, new(disk), directory, identity, keys);
 
     public string Name => _identity.Name;
 
     /// <summary>Opens the data directory of a stopped node. Changes nothing.</summary>
     /// <param name="directory">The data directory.</param>
     /// <param name="keys">Options with the master key of an encrypted directory. Others are ignored.</param>
+    /// <param name="disk">The file system of the directory; null for the real one.</param>
     /// <exception cref="RaftKvStartException">The directory has no data, or belongs to no cluster yet.</exception>
-    public static SurvivorRecovery Open(string directory, RaftKvOptions? keys = null)
+    public static SurvivorRecovery Open(string directory, RaftKvOptions? keys = null, IFileSystem? disk = null)
     {
+        disk ??= new PhysicalFileSystem();
         directory = Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory));
-        return WithStartErrors(() => new SurvivorRecovery(directory, DataDirectory.Identify(new PhysicalFileSystem(), directory)
+        return WithStartErrors(() => new SurvivorRecovery(disk, directory, DataDirectory.Identify(disk, directory)
             ?? throw new RaftKvStartException($"directory {directory} holds no node of a founded cluster: there is nothing to recover"),
             keys ?? new RaftKvOptions()));
     }
@@ -97,7 +99,7 @@ internal sealed class SurvivorRecovery
         var members = WithDirectory(directory =>
         {
             RecoveryMark.Set(_files, _directory);
-            directory.ChangeCluster(BinaryPrimitives.ReadUInt64LittleEndian(RandomNumberGenerator.GetBytes(sizeof(ulong))) | 1);
+            directory.ChangeCluster(NodeStarter.RandomNumber());
             return directory.Members.Current;
         });
         var options = new RaftKvOptions
@@ -140,8 +142,8 @@ internal sealed class SurvivorRecovery
         try
         {
             var node = await NodeStarter.StartAsync(
-                options, _files, NullLoggerFactory.Instance, isAlone: true, canMove: false, instruments: null, discovery: null, cancellationToken)
-                .ConfigureAwait(false);
+                options, _disk is IFileLocks ? _disk : _files, ProcessMemory.For(options), NullLoggerFactory.Instance, isAlone: true, canMove: false,
+                instruments: null, discovery: null, cancellationToken).ConfigureAwait(false);
             CatalogueChange catalogue;
             try
             {
@@ -191,9 +193,9 @@ internal sealed class SurvivorRecovery
         {
             Name = Name, Members = MemberList.Peek(_files, _directory), Cluster = _identity.Cluster,
             Stores = 1, FreshIncarnation = 1, MasterKey = _keys.ReadMasterKey(),
-            UnixMilliseconds = static () => MonotonicClock.Instance.UnixMilliseconds,
+            UnixMilliseconds = static () => MonotonicClock.Current.UnixMilliseconds,
         };
-        using var directory = DataDirectory.Open(_files, FileLocks.Instance, _directory, request);
+        using var directory = DataDirectory.Open(_files, NodeStarter.LocksOf(_disk), _directory, request);
         return work(directory);
     });
 
@@ -274,14 +276,15 @@ internal sealed class SurvivorRecovery
     /// </remarks>
     private bool TrySkipIndexes(DataDirectory directory, RaftKvOptions options, CatalogueChange catalogue, IReadOnlyList<ReplicaEnd> replicas)
     {
+        var storeOptions = FasterStoreOptions.ForTools with
+        {
+            MemoryBytes = NodeStarter.PowerOfTwo(options.StoreMemoryBytes), Keys = directory.Keys, IsSynchronous = Ambient.Simulator is not null,
+        };
         var stores = new List<FasterStateStore>();
         try
         {
             for (var i = 0; i < directory.Stores; i++)
-                stores.Add(
-                    FasterStateStore.Open(
-                        _files, directory.StorePath(i),
-                        FasterStoreOptions.ForTools with { MemoryBytes = NodeStarter.PowerOfTwo(options.StoreMemoryBytes), Keys = directory.Keys }));
+                stores.Add(FasterStateStore.Open(_files, directory.StorePath(i), storeOptions));
             var machines = replicas.Select(r => (Replica: r, Machine: new StateMachine(stores[r.Store].Open(r.Group)))).ToList();
             if (machines.Exists(m => m.Machine.Applied.Index != m.Replica.LastIndex))
                 return false;
@@ -297,7 +300,7 @@ internal sealed class SurvivorRecovery
             }
 
             // An empty group can get a partition whose revisions came from another group. A lost group can have begun at a later date.
-            var next = Jump + Math.Max(machines.Max(m => m.Machine.MaxRevision), Partition.RevisionAt(MonotonicClock.Instance.UnixMilliseconds));
+            var next = Jump + Math.Max(machines.Max(m => m.Machine.MaxRevision), Partition.RevisionAt(MonotonicClock.Current.UnixMilliseconds));
             foreach (var (replica, machine) in machines)
             {
                 using var configuration = new PooledBuffer();

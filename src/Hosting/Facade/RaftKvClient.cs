@@ -36,7 +36,7 @@ public sealed class RaftKvClient : IDisposable
     /// <param name="loggers">Gets the client's log; null for none.</param>
     /// <exception cref="ArgumentException">An option is missing or not allowed, or its file cannot be read.</exception>
     public RaftKvClient(RaftKvClientOptions options, ILoggerFactory? loggers = null)
-        : this((options ?? throw new ArgumentNullException(nameof(options))).CheckAndCopy(), loggers, null, MonotonicClock.Instance, new())
+        : this((options ?? throw new ArgumentNullException(nameof(options))).CheckAndCopy(), loggers, null, MonotonicClock.Current, new())
     {
     }
 

@@ -1,6 +1,6 @@
 using System.Runtime.CompilerServices;
-using System.Security.Cryptography;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Hosting.Requests;
@@ -86,7 +86,7 @@ internal static class KeyScans
         if (client.Executor.FeatureLevel >= FeatureLevel.Of(CommandKind.SampleKeys))
         {
             var operation = client.Rent<ScanPage>(key, OperationKind.Read, null);
-            SampleKeysCommand.Encode(operation.Command, (uint)RandomNumberGenerator.GetInt32(int.MaxValue), count, ranges);
+            SampleKeysCommand.Encode(operation.Command, (uint)Ambient.Random.Next(), count, ranges);
             var drawn = (await client.RunAsync(operation, ScanPage.Read, cancellationToken).ConfigureAwait(false)).Entries.FindAll(IsValue);
             if (drawn.Count > 0)
                 return drawn;

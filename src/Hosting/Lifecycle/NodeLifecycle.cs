@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups.Node;
+using RaftKv.Engine;
 using RaftKv.Engine.Callbacks;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
@@ -27,7 +28,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
 
     public NodeLifecycle(RaftKvOptions options, TimeProvider? time = null, IFileSystem? files = null)
     {
-        Parts = new NodeParts(options, time ?? TimeProvider.System, files ?? new PhysicalFileSystem(), _stopping.Token);
+        Parts = new NodeParts(options, time ?? Ambient.Time, files ?? new PhysicalFileSystem(), _stopping.Token);
         _stopped = new Lazy<Task>(() => Task.Run(StopOnceAsync));
     }
 
@@ -130,7 +131,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     /// <inheritdoc cref="RaftKvNode.Dispose"/>
     public void Dispose()
     {
-        _stopped.Value.GetAwaiter().GetResult();
+        _stopped.Value.ForBlocking().GetAwaiter().GetResult();
         Parts.MarkDisposed();
     }
 
@@ -188,13 +189,14 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         var began = Parts.Clock.GetTimestamp();
         var discovery = Starter is null && Options.SearchesCluster ? new NodeDiscovery(Options, Parts.Clock, loggers, OnSearch) : null;
         Task<OpenNode> Start() => Starter?.Invoke(loggers) ?? NodeStarter.StartAsync(
-            Options, Parts.Files, loggers, isAlone: false, canMove: choosesAddress, Parts.Metrics.Instruments, discovery, cancellationToken);
+            Options, Parts.Files, Parts.Memory, loggers, isAlone: false, canMove: choosesAddress, Parts.Metrics.Instruments, discovery,
+            cancellationToken);
         var open = await (discovery?.StartAsync(Start, cancellationToken) ?? Start()).ConfigureAwait(false);
         NodeLog.Started(logger, Name, (long)Parts.Clock.GetElapsedTime(began).TotalMilliseconds, open.Recovered);
         if (choosesAddress && open.Directory.Members.Current.Members is [var single])
             NodeLog.SingleNode(logger, Name, open.Directory.FullPath, single.Address);
         NodeLog.WarnOfLowMemory(logger, Name, open.Runtime.Memory.Limit);
-        if (Starter is null)
+        if (Starter is null && Parts.Files is not MemoryDisk)
             NodeLog.WarnOfOpenAccess(logger, open.Directory, Options.KeyFile);
         if (open.Directory.Keys is { } keys)
             NodeLog.MasterKeyInUse(logger, keys.MasterKeyId);

@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.State;
@@ -33,12 +34,13 @@ internal sealed class NodeParts
         // The caller can change its options, or use them for another node.
         Options = options.Copy();
         Files = files;
+        Memory = ProcessMemory.For(Options);
         Clock = new ClientClock(time);
         var limits = new CommandLimits { MaxKeyBytes = Options.MaxKeyBytes, MaxValueBytes = Options.MaxValueBytes };
         Renewer = new LockRenewer(_starting);
         Commands = new AnnouncedCommands(Options.Commands, _link.Level);
         Metrics = new NodeMetrics(Options.NodeName);
-        var requests = new RequestMemory(ProcessMemory.Current.CreateBudget(Options, shards: 1));
+        var requests = new RequestMemory(Memory.CreateBudget(Options, shards: 1));
         // A write before the initial restore would prevent it.
         Routers = new TenantRouters(_starting, ClientClock.Default, Options.RestoreFrom is null ? null : "the cluster was restored", requests)
         {
@@ -77,6 +79,8 @@ internal sealed class NodeParts
 
     public IFileSystem Files { get; }
 
+    public ProcessMemory Memory { get; }
+
     public NodeBackups Backups { get; }
 
     public EntrySkipper Skipper { get; }
@@ -105,10 +109,10 @@ internal sealed class NodeParts
     public TenantRouters Routers { get; }
 
     /// <summary>Quotas of the tenants' operations and connections on this node.</summary>
-    public TenantLimiters Limiters { get; } = new(MonotonicClock.Instance);
+    public TenantLimiters Limiters { get; } = new(MonotonicClock.Current);
 
     /// <summary>The limit of wrong tokens, which all ports share.</summary>
-    public LoginLimiter Logins { get; } = new(TimeProvider.System);
+    public LoginLimiter Logins { get; } = new(Ambient.Time);
 
     /// <summary>Instruments of the node.</summary>
     public NodeMetrics Metrics { get; }

@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Raft;
+using RaftKv.Engine;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Commands;
@@ -88,7 +89,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         };
         node.Renewer.OnDefect = LogDefect;
         node.Routers.Memory.AttachTo(Runtime.Memory);
-        ProcessMemory.Current.OnNodeStarted(node.Options);
+        node.Memory.OnNodeStarted(node.Options);
     }
 
     public OpenNode Open { get; }
@@ -240,7 +241,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         CloseClients();
         await RoundsScheduled.ConfigureAwait(false);
         _timer.Dispose();
-        ProcessMemory.Current.OnNodeStopped(_node.Options);
+        _node.Memory.OnNodeStopped(_node.Options);
         await _archiving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         var began = _node.Clock.GetTimestamp();
         var saved = false;
@@ -306,7 +307,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             new CommandsKeeper(options.Commands, _node.Commands, Open, _node.Catalogue),
             new DamagedStores(Open, _node.Files, _logger),
             new DirectoryKeeper(Open),
-            new WarmUpKeeper(Runtime, isInMemory ? null : WarmUp.OfProcess, _firstReady, _node.Clock, _logger),
+            new WarmUpKeeper(Runtime, isInMemory || Ambient.Simulator is not null ? null : WarmUp.OfProcess, _firstReady, _node.Clock, _logger),
             _readiness,
         ];
     }

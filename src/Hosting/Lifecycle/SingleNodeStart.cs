@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Commands;
@@ -37,8 +38,7 @@ internal sealed class SingleNodeStart(NodeParts node, OpenNode open, ILogger log
     /// <summary>Returns true if it has made the node ready. Otherwise, and after any exception, the rounds of the keepers do that.</summary>
     public async Task<bool> TryRunAsync(ReadinessKeeper readiness, CancellationToken stopping)
     {
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-        limit.CancelAfter(MaxTime);
+        using var limit = new TimeLimit(MaxTime, stopping);
         var runtime = open.Runtime;
         await WaitForGroupsAsync(static view => view.IsLeaderReachable && view.HasCaughtUp, limit.Token).ConfigureAwait(false);
         if (!open.Directory.IsNew)

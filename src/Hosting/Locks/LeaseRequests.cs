@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
+using RaftKv.Engine;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Hosting.Requests;
 
@@ -19,7 +20,7 @@ internal static class LeaseRequests
         if (timeToLive == TimeSpan.Zero)
             throw new ArgumentOutOfRangeException(nameof(timeToLive), timeToLive, "The time to live of a lock is 100 ms to 1 day.");
         return client.LockAsync(
-            $"{(tag.Length == 0 ? "" : $"{{{tag}}}")}lease-{Guid.NewGuid():N}", new LockOptions { TimeToLive = timeToLive }, cancellationToken);
+            $"{(tag.Length == 0 ? "" : $"{{{tag}}}")}lease-{Ambient.NewGuid():N}", new LockOptions { TimeToLive = timeToLive }, cancellationToken);
     }
 
     public static async Task<bool> KeepLeaseAsync(

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Engine.State.Locks;
 using RaftKv.Hosting.Tenants;
 
@@ -80,10 +81,10 @@ internal sealed class LockAcquisition(ILockCommands commands, LockRenewer renewe
     public async Task<LockState> RunAsync(CancellationToken cancellationToken)
     {
         var state = await RequestAsync(cancellationToken).ConfigureAwait(false);
-        using var timer = new CancellationTokenSource(Timeout.InfiniteTimeSpan, renewer.Clock);
+        using var timer = new TimeLimit(Timeout.InfiniteTimeSpan, renewer.Clock);
         using var waiting = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, timer.Token);
         if (options.Wait is { } wait)
-            timer.CancelAfter(renewer.Clock.GetElapsedTime(_began) is var passed && passed < wait ? wait - passed : TimeSpan.Zero);
+            timer.Change(renewer.Clock.GetElapsedTime(_began) is var passed && passed < wait ? wait - passed : TimeSpan.Zero);
         try
         {
             while (state is not (State.Held or State.NotFree))

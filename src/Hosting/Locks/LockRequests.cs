@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
-using System.Security.Cryptography;
 using System.Text;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
@@ -134,7 +134,7 @@ internal static class LockRequests
     private static async Task<(HeldLock? Held, LockState State)> HoldAsync(
         this TenantClient client, string name, LockOptions options, CancellationToken cancellationToken)
     {
-        var owner = options.Owner ?? $"{client.Context.InstanceName}/{RandomNumberGenerator.GetHexString(16, lowercase: true)}";
+        var owner = options.Owner ?? $"{client.Context.InstanceName}/{Convert.ToHexStringLower(Ambient.RandomBytes(8))}";
         client = client.Pin();
         var claim = client.CreateClaim(name, owner, options);
         var state = await claim.RunAsync(cancellationToken).ConfigureAwait(false);

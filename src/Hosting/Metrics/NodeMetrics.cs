@@ -3,6 +3,7 @@ using System.Diagnostics.Metrics;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Transport;
+using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Callbacks;
 using RaftKv.Engine.Io;
@@ -24,7 +25,7 @@ internal sealed class NodeMetrics : IDisposable
     {
         Meter = new Meter(new MeterOptions("RaftKv") { Version = PeerVersions.Program, Tags = [new("raftkv.node", node)] });
         (Instruments, Requests) = (new NodeInstruments(Meter), new RequestMetrics(Meter));
-        Load = new LoadExchange(node, Requests, TimeProvider.System);
+        Load = new LoadExchange(node, Requests, Ambient.Time);
     }
 
     public Meter Meter { get; }
@@ -77,7 +78,7 @@ internal sealed class NodeMetrics : IDisposable
         Observe(
             "raftkv.certificate.expiry", "s", "Time until a certificate of this node expires; negative afterwards.",
             () => Certificates.Where(c => c.Value() is not null).Select(c =>
-                new Measurement<long>((long)(c.Value()!.Value - DateTimeOffset.UtcNow).TotalSeconds, Tag("raftkv.certificate", c.Key))));
+                new Measurement<long>((long)(c.Value()!.Value - Ambient.Time.GetUtcNow()).TotalSeconds, Tag("raftkv.certificate", c.Key))));
         Observe("raftkv.disk.free", "By", "Free space on the disk of the data directory.", () => Known(files.FreeBytes(directory)));
         Observe("raftkv.disk.size", "By", "Size of the disk of the data directory.", () => Known(SizeOfDisk(directory)));
         Observe(
@@ -163,7 +164,7 @@ internal sealed class NodeMetrics : IDisposable
     public async Task RefreshAsync(TimeSpan atMost)
     {
         if (_usage is { } usage)
-            await usage.RefreshAsync().WaitAsync(atMost).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await usage.RefreshAsync().WaitAsync(atMost, Ambient.Time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     public void Dispose()

@@ -22,6 +22,9 @@ internal sealed record NodeEnvironment
 
     public required IClock Clock { get; init; }
 
+    /// <summary>The memory of the process; null for <see cref="ProcessMemory.For"/>.</summary>
+    public ProcessMemory? Memory { get; init; }
+
     /// <summary>Returns an unpredictable number other than 0.</summary>
     public required Func<ulong> RandomNumber { get; init; }
 

@@ -1,3 +1,4 @@
+using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
@@ -23,13 +24,13 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
     /// <summary>Minimum milliseconds between two calls of <see cref="TrimNativeHeap"/>.</summary>
     private const long TrimInterval = 250;
 
+    private static readonly Lazy<ProcessMemory> Shared = new(static () => new(MemoryDefaults.Available, ManagedHeap.Measure));
+
     private FreeHeap? _heap;
     private ContainerMemory? _container;
     private long _nextTrim;
     private int _nodes;
     private int _sharingNodes;
-
-    public static ProcessMemory Current { get; } = new(MemoryDefaults.Available, ManagedHeap.Measure);
 
     /// <summary>Returns the bytes that the heap has taken from the system.</summary>
     public Func<long> CommittedHeap { get; init; } = static () => Math.Max(GC.GetGCMemoryInfo().TotalCommittedBytes, GC.GetTotalMemory(false));
@@ -46,8 +47,16 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
     /// <inheritdoc cref="MachineMemory.AreAddressesFree"/>
     public Func<bool> AreAddressesFree { get; init; } = MachineMemory.AreAddressesFree;
 
+    /// <summary>False to ignore the free memory of the heap and the machine.</summary>
+    public bool IsMeasured { get; init; } = true;
+
     /// <summary>A monotonic clock.</summary>
     public Func<long> Milliseconds { get; init; } = static () => Environment.TickCount64;
+
+    /// <summary>Returns the memory for a new node. A simulated node has a process of its own, and measures nothing of the real one.</summary>
+    public static ProcessMemory For(RaftKvOptions options) => Ambient.Simulator is not null
+        ? new(MemoryDefaults.Available, static _ => 0) { CommittedHeap = static () => 0, AreAddressesFree = static () => false, IsMeasured = false }
+        : options.HasOwnMemory ? new(MemoryDefaults.Available, ManagedHeap.Measure) : Shared.Value;
 
     /// <summary>Returns the budget that a node has while it is the only one of its process.</summary>
     public long BudgetOf(RaftKvOptions options, int shards = 1)
@@ -82,8 +91,8 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
             BurstCeiling = available - WorkingBytes,
             HeapLimit = available,
             RoomForPages = MakeRoomForPages,
-            SpareOnMachine = options.FixedStoreMemoryBytes is null ? MeasureSpare : null,
-            Heap = options.OwnsProcess ? null : LazyInitializer.EnsureInitialized(ref _heap, CreateHeap),
+            SpareOnMachine = IsMeasured && options.FixedStoreMemoryBytes is null ? MeasureSpare : null,
+            Heap = options.OwnsProcess || !IsMeasured ? null : LazyInitializer.EnsureInitialized(ref _heap, CreateHeap),
         };
 
         long Limit() => isShared ? Math.Max(MemoryDefaults.LeastBudget, bytes / Math.Max(1, Volatile.Read(ref _sharingNodes))) : bytes;

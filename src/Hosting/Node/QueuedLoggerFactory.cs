@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using RaftKv.Engine;
 using RaftKv.Engine.Callbacks;
 
 namespace RaftKv.Hosting.Node;
@@ -53,8 +54,8 @@ internal sealed partial class QueuedLoggerFactory : ILoggerFactory
 
     private sealed class QueuedLogger(ILogger inner, CallbackQueue<Action> queue) : ILogger
     {
-        /// <summary>Milliseconds for which a level counts as disabled after the application has rejected a message of it.</summary>
-        private const int DisabledTime = 1_000;
+        /// <summary>One second, for which a level counts as disabled after the application has rejected a message of it.</summary>
+        private static long DisabledTime => Ambient.Time.TimestampFrequency;
 
         private readonly long[] _disabledUntil = new long[(int)LogLevel.None + 1];
 
@@ -62,7 +63,7 @@ internal sealed partial class QueuedLoggerFactory : ILoggerFactory
             where TState : notnull => inner.BeginScope(state);
 
         /// <summary>Does not ask the application's filter, which can block too.</summary>
-        public bool IsEnabled(LogLevel logLevel) => Environment.TickCount64 >= Volatile.Read(ref _disabledUntil[(int)logLevel]);
+        public bool IsEnabled(LogLevel logLevel) => Ambient.Time.GetTimestamp() >= Volatile.Read(ref _disabledUntil[(int)logLevel]);
 
         public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
         {
@@ -75,7 +76,7 @@ internal sealed partial class QueuedLoggerFactory : ILoggerFactory
                 if (inner.IsEnabled(logLevel))
                     inner.Log<object?>(logLevel, eventId, state, exception, (boxed, failure) => formatter((TState)boxed!, failure));
                 else
-                    Volatile.Write(ref _disabledUntil[(int)logLevel], Environment.TickCount64 + DisabledTime);
+                    Volatile.Write(ref _disabledUntil[(int)logLevel], Ambient.Time.GetTimestamp() + DisabledTime);
             }
         }
     }

@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
+using RaftKv.Engine;
 using RaftKv.Engine.Wal;
 
 namespace RaftKv.Hosting.Node;
@@ -28,7 +29,7 @@ internal sealed class RecoveredLog
     /// </summary>
     public bool CanReplayFrom(string store, IReadOnlyDictionary<uint, ulong> applied)
     {
-        if (_opened is not { } opened || opened.Task.GetAwaiter().GetResult() is not { } groups)
+        if (_opened is not { } opened || opened.Task.ForBlocking().GetAwaiter().GetResult() is not { } groups)
             return false;
         var count = _directory!.Stores;
         return groups.Values.All(g => _directory.StorePath(NodeConfiguration.ShardOf(g.Group, count)) != store

@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Clock;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store;
 
@@ -17,9 +18,9 @@ internal sealed class StartingExecutor : IOperationExecutor
     private static readonly TimeSpan SweepInterval = TimeSpan.FromMilliseconds(20);
 
     private readonly Lock _gate = new();
-    private readonly MonotonicClock _clock = MonotonicClock.Instance;
+    private readonly IClock _clock = MonotonicClock.Current;
     private List<Operation> _waiting = [];
-    private Timer? _sweep;
+    private ITimer? _sweep;
     private volatile IOperationExecutor? _node;
     private volatile bool _isDisposed;
     private Refusal? _refusal;
@@ -100,7 +101,7 @@ internal sealed class StartingExecutor : IOperationExecutor
                 return false;
             operation.Begin(this);
             _waiting.Add(operation);
-            _sweep ??= new Timer(static state => ((StartingExecutor)state!).Sweep(), this, SweepInterval, SweepInterval);
+            _sweep ??= Ambient.Time.CreateTimer(static state => ((StartingExecutor)state!).Sweep(), this, SweepInterval, SweepInterval);
             return true;
         }
     }

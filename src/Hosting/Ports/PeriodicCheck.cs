@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using RaftKv.Engine;
 
 namespace RaftKv.Hosting.Ports;
 
@@ -12,7 +13,7 @@ internal abstract partial class PeriodicCheck(TimeSpan interval, ILogger logger,
 {
     protected ILogger Logger => logger;
 
-    protected TimeProvider Clock { get; } = clock ?? TimeProvider.System;
+    protected TimeProvider Clock { get; } = clock ?? Ambient.Time;
 
     protected abstract Task CheckAllAsync(CancellationToken stopping);
 

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
+using RaftKv.Engine;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Requests;
@@ -86,7 +87,9 @@ internal sealed class NodeQueues(ClientContext context)
     public Task RefreshAsync(uint group)
     {
         TimeAdvanced?.Invoke();
-        foreach (var (_, channel) in _channels.Where(pair => IsInGroup(pair.Key)))
+        // Sorted, so that a simulation is repeatable.
+        foreach (var (_, channel) in _channels.Where(pair => IsInGroup(pair.Key))
+            .OrderBy(static pair => $"{pair.Key.Client.Name} {pair.Key.Prefix}", StringComparer.Ordinal))
         {
             lock (channel.Gate)
             {
@@ -104,7 +107,7 @@ internal sealed class NodeQueues(ClientContext context)
     }
 
     /// <summary>The work serves all callers, so it does not get the execution context of the first one.</summary>
-    public static void Start(Func<Task> work) => ThreadPool.UnsafeQueueUserWorkItem(static work => _ = work(), work, preferLocal: false);
+    public static void Start(Func<Task> work) => Ambient.Post(static work => _ = work(), work);
 
     private Lock.Scope EnterChannel(StoredQueue queue, out QueueChannel channel)
     {

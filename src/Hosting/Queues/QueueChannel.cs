@@ -1,4 +1,4 @@
-using System.Diagnostics;
+using RaftKv.Engine;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Hosting.Requests;
 
@@ -134,8 +134,9 @@ internal sealed class QueueChannel(WriteOrder order, Action unregister) : WriteO
             // The first round can run under the gate of a caller.
             await exchange.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
             // Otherwise a producer and a worker would take turns, and each would wait for the other's command.
-            for (var start = Stopwatch.GetTimestamp(); Volatile.Read(ref _expectedCalls) > 0 && Stopwatch.GetElapsedTime(start) < Linger;)
-                await Task.Yield();
+            var start = Ambient.Time.GetTimestamp();
+            while (Volatile.Read(ref _expectedCalls) > 0 && Ambient.Time.GetElapsedTime(start) < Linger)
+                await Ambient.Yield();
         }
     }
 

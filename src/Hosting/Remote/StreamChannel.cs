@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using RaftKv.Consensus.Transport;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Sockets;
 using RaftKv.Engine.State.Encoding;
@@ -30,7 +31,7 @@ internal sealed class StreamChannel(Stream stream) : IFrameChannel, IThreadPoolW
     public void Start(IFrameReceiver receiver)
     {
         _receiver = receiver;
-        ThreadPool.UnsafeQueueUserWorkItem(static channel => _ = channel.ReceiveAsync(), this, preferLocal: false);
+        Ambient.Post(static channel => _ = channel.ReceiveAsync(), this);
     }
 
     public void Send(ClientFrame type, ReadOnlySpan<byte> head, ReadOnlySpan<byte> body = default)
@@ -61,20 +62,20 @@ internal sealed class StreamChannel(Stream stream) : IFrameChannel, IThreadPoolW
         else if (isInline)
             Execute();
         else
-            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+            Ambient.Post(this);
     }
 
     public void Close()
     {
         // Disposing a stream can continue its reader on the same thread.
         if (!Interlocked.Exchange(ref _isClosed, true))
-            ThreadPool.UnsafeQueueUserWorkItem(static closed => closed.Dispose(), stream, preferLocal: false);
+            Ambient.Post(static closed => closed.Dispose(), stream);
     }
 
     public void Execute()
     {
         if (Reactor.Current is not null && _queued.Length > ReadBytes)
-            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+            Ambient.Post(this);
         else
             _ = WriteAsync();
     }
@@ -113,7 +114,7 @@ internal sealed class StreamChannel(Stream stream) : IFrameChannel, IThreadPoolW
             _isWriting = _queued.Length > 0;
             // This thread may be a caller's or a shard's, and must not go on writing for others.
             if (_isWriting)
-                ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+                Ambient.Post(this);
         }
     }
 

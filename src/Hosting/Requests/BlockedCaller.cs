@@ -1,3 +1,5 @@
+using RaftKv.Engine;
+
 namespace RaftKv.Hosting.Requests;
 
 /// <summary>A thread that waits for asynchronous calls and executes their continuations itself: see <see cref="SynchronousCall"/>.</summary>
@@ -41,7 +43,7 @@ internal sealed class BlockedCaller
             // After an exception, such as an interrupt of the thread, calls can still be under way.
             caller.End();
             while (caller.Take() is { } work)
-                ThreadPool.UnsafeQueueUserWorkItem(work, preferLocal: false);
+                Ambient.Post(work);
         }
     }
 
@@ -58,7 +60,7 @@ internal sealed class BlockedCaller
             }
         }
 
-        ThreadPool.UnsafeQueueUserWorkItem(work, preferLocal: false);
+        Ambient.Post(work);
     }
 
     private void WorkUntilEndOf(Task task)
@@ -96,7 +98,10 @@ internal sealed class BlockedCaller
                 wake = _wake = new TaskCompletionSource();
             }
 
-            wake.Task.Wait();
+            // A simulation runs other callers on this thread meanwhile.
+            _current = null;
+            wake.Task.ForBlocking().Wait();
+            _current = this;
         }
     }
 }

@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
+using RaftKv.Engine;
 
 namespace RaftKv.Hosting;
 
@@ -11,7 +12,7 @@ namespace RaftKv.Hosting;
 internal sealed partial class CancellationSignal(ILogger logger, TimeProvider time)
 {
     private readonly CancellationTokenSource _source = new();
-    private CancellationTokenSource? _timer;
+    private TimeLimit? _timer;
 
     public CancellationToken Token => _source.Token;
 
@@ -42,7 +43,7 @@ internal sealed partial class CancellationSignal(ILogger logger, TimeProvider ti
     }
 
     /// <summary>Replaces the time of an earlier call. <see cref="Timeout.InfiniteTimeSpan"/> stops the timer.</summary>
-    public void CancelAfter(TimeSpan delay) => (Volatile.Read(ref _timer) ?? CreateTimer()).CancelAfter(delay);
+    public void CancelAfter(TimeSpan delay) => (Volatile.Read(ref _timer) ?? CreateTimer()).Change(delay);
 
     /// <summary>Cancels this token when another one fires, until the result is disposed.</summary>
     public CancellationTokenRegistration CancelWith(CancellationToken other) =>
@@ -51,9 +52,9 @@ internal sealed partial class CancellationSignal(ILogger logger, TimeProvider ti
     [LoggerMessage(32, LogLevel.Warning, "a callback of the application has thrown when a lock or a queue cancelled its token")]
     private static partial void CallbackFailed(ILogger logger, Exception exception);
 
-    private CancellationTokenSource CreateTimer()
+    private TimeLimit CreateTimer()
     {
-        var timer = new CancellationTokenSource(Timeout.InfiniteTimeSpan, time);
+        var timer = new TimeLimit(Timeout.InfiniteTimeSpan, time);
         CancelWith(timer.Token);
         return Interlocked.CompareExchange(ref _timer, timer, null) ?? timer;
     }

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using RaftKv.Engine;
 
 namespace RaftKv.Hosting.Requests;
 
@@ -36,7 +37,7 @@ internal static class NextCaller
     public static void Enqueue(IThreadPoolWorkItem? caller)
     {
         if (caller is not null)
-            ThreadPool.UnsafeQueueUserWorkItem(caller, preferLocal: false);
+            Ambient.Post(caller);
     }
 
     /// <summary>Awaits a read. The awaiting thread runs the caller if it has to wait, and otherwise leaves it to the pool.</summary>

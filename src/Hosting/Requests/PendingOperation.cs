@@ -4,6 +4,7 @@ using System.Runtime.CompilerServices;
 using System.Threading.Tasks.Sources;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
@@ -249,7 +250,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
             // Another thread took the result between the two checks.
         }
 
-        ThreadPool.UnsafeQueueUserWorkItem(continuation, state, preferLocal: false);
+        Ambient.Post(continuation, state);
     }
 
     /// <inheritdoc/>

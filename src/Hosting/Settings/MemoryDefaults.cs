@@ -1,8 +1,13 @@
+using RaftKv.Engine;
+
 namespace RaftKv.Hosting.Settings;
 
 /// <summary>Derives default sizes from the memory of the process: the limit of the runtime's heap, the container, or the machine.</summary>
 internal static class MemoryDefaults
 {
+    /// <summary>Bytes that a simulated process may use, on any machine.</summary>
+    private const long SimulatedBytes = 8L << 30;
+
     /// <summary>Minimum memory of a process with a new node: the heap that .NET allows in a container of 256 MiB.</summary>
     public const long Least = 192L << 20;
 
@@ -18,7 +23,7 @@ internal static class MemoryDefaults
     private const long HostBytes = 48L << 20;
 
     /// <summary>Bytes that this process may use. In a container, .NET allows its heap three quarters of the limit.</summary>
-    public static long Available => GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
+    public static long Available => Ambient.Simulator is null ? GC.GetGCMemoryInfo().TotalAvailableMemoryBytes : SimulatedBytes;
 
     /// <summary>Returns the default budget of all nodes of a process. The garbage collector needs a quarter of a node's memory.</summary>
     /// <param name="available">Memory of the process.</param>

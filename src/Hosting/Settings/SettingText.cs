@@ -1,4 +1,5 @@
 using System.Globalization;
+using RaftKv.Engine;
 
 namespace RaftKv.Hosting.Settings;
 
@@ -32,7 +33,7 @@ internal static class SettingText
         if (type == typeof(DateTimeOffset?))
         {
             allowed = $"a time like {TimeText.Examples}";
-            return TimeText.TryRead(text, TimeProvider.System.GetUtcNow());
+            return TimeText.TryRead(text, Ambient.Time.GetUtcNow());
         }
 
         long number;

@@ -1,3 +1,4 @@
+using RaftKv.Engine;
 using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting.Tenants;
@@ -10,7 +11,7 @@ internal sealed class ChangedNames
         new(Comparer<(long Position, string Name)>.Create(static (a, b) => a.Position.CompareTo(b.Position)));
 
     // Random, so that a position of another list is outside of this one.
-    private long _last = Random.Shared.NextInt64(1, long.MaxValue / 2);
+    private long _last = Ambient.Random.NextInt64(1, long.MaxValue / 2);
 
     public void Add(string name)
     {

@@ -28,7 +28,7 @@ internal sealed class TenantClients(Catalogue catalogue, CommandLimits limits, T
     {
         var keys = RoutesOf(name);
         // The limiter of a client without data has no limits, and only carries the name.
-        var limiter = Remote is null ? null : new TenantLimiter(name, MonotonicClock.Instance);
+        var limiter = Remote is null ? null : new TenantLimiter(name, MonotonicClock.Current);
         // Callers can open any number of names, so an unused limiter must be collected.
         var user = limiters?.AcquireUntilCollected(name, out limiter);
         return new(catalogue.Executor, keys, limits, catalogue.Timeout, limiter, Context) { LimiterUser = user, Creation = creation };

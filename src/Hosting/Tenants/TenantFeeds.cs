@@ -1,3 +1,4 @@
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Watches;
@@ -32,7 +33,7 @@ internal sealed class TenantFeeds(Catalogue catalogue, GroupRequests requests, T
             _feeds[key] = (feed, catalogue.Clock.GetTimestamp());
             // The feed serves all readers, so it does not get the execution context of the first one.
             if (isNew)
-                ThreadPool.UnsafeQueueUserWorkItem(started => _ = RunAsync(key, started), feed, preferLocal: false);
+                Ambient.Post(started => _ = RunAsync(key, started), feed);
         }
 
         return feed.ReadAsync(position, cancellationToken);

@@ -1,5 +1,4 @@
 using System.Buffers.Text;
-using System.Security.Cryptography;
 using System.Text;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
@@ -177,7 +176,7 @@ internal sealed class TenantTokens(Catalogue catalogue, NamedTokens namedTokens,
         return owner?.Record is { } record && record.Id == grant.TenantId && record.TokenHashes.Contains(grant.Hash);
     }
 
-    public static string NewToken() => Base64Url.EncodeToString(RandomNumberGenerator.GetBytes(TokenBytes));
+    public static string NewToken() => Base64Url.EncodeToString(Ambient.RandomBytes(TokenBytes));
 
     /// <summary>True if <see cref="NewToken"/> could have returned a text.</summary>
     public static bool HasGeneratedForm(ReadOnlySpan<byte> token) => Base64Url.IsValid(token, out var bytes) && bytes == TokenBytes;

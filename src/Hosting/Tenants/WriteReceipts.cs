@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 
 namespace RaftKv.Hosting.Tenants;
 
@@ -71,7 +72,7 @@ internal sealed class WriteReceipts(Catalogue catalogue)
     {
         if (await ReadKeyAsync(cancellationToken).ConfigureAwait(false) is { } known)
             return known;
-        var key = RandomNumberGenerator.GetBytes(KeyBytes);
+        var key = Ambient.RandomBytes(KeyBytes);
         update.Require(CatalogueKeys.ReceiptKey, 0).Put(CatalogueKeys.ReceiptKey, key);
         return key;
     }

@@ -1,4 +1,5 @@
 using System.Threading.Channels;
+using RaftKv.Engine;
 using RaftKv.Hosting.Remote;
 
 namespace RaftKv.Testing.Machines;
@@ -7,7 +8,7 @@ namespace RaftKv.Testing.Machines;
 /// <param name="isSilent">Returns true while the frames have to wait, as those of a paused node do.</param>
 internal sealed class MemoryChannel(Func<bool> isSilent) : IFrameChannel
 {
-    private readonly Channel<(ClientFrame Type, byte[] Payload)> _received = Channel.CreateUnbounded<(ClientFrame, byte[])>();
+    private readonly Channel<(ClientFrame Type, byte[] Payload)> _received = Ambient.CreateChannel<(ClientFrame, byte[])>();
     private MemoryChannel _other = null!;
     private IFrameReceiver _receiver = null!;
     private volatile bool _isClosed;
@@ -22,7 +23,7 @@ internal sealed class MemoryChannel(Func<bool> isSilent) : IFrameChannel
     public void Start(IFrameReceiver receiver)
     {
         _receiver = receiver;
-        ThreadPool.UnsafeQueueUserWorkItem(static channel => _ = channel.ReceiveAsync(), this, preferLocal: false);
+        Ambient.Post(static channel => _ = channel.ReceiveAsync(), this);
     }
 
     public void Send(ClientFrame type, ReadOnlySpan<byte> head, ReadOnlySpan<byte> body = default) =>
@@ -48,7 +49,7 @@ internal sealed class MemoryChannel(Func<bool> isSilent) : IFrameChannel
         await foreach (var (type, payload) in _received.Reader.ReadAllAsync().ConfigureAwait(false))
         {
             while (!_isClosed && (isSilent() || !_receiver.TryAdmit(payload.Length)))
-                await Task.Delay(1).ConfigureAwait(false);
+                await Task.Delay(TimeSpan.FromMilliseconds(1), Ambient.Time).ConfigureAwait(false);
             if (_isClosed)
                 return;
             _receiver.OnHeard();

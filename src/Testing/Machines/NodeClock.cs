@@ -8,9 +8,9 @@ namespace RaftKv.Testing.Machines;
 /// </summary>
 internal sealed class NodeClock(TimeProvider wall) : IClock
 {
-    public long Now => MonotonicClock.Instance.Now;
+    public long Now => MonotonicClock.Current.Now;
 
-    public ulong BootId => MonotonicClock.Instance.BootId;
+    public ulong BootId => MonotonicClock.Current.BootId;
 
     public long UnixMilliseconds => wall.GetUtcNow().ToUnixTimeMilliseconds();
 }

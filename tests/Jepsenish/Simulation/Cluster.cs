@@ -7,12 +7,13 @@ using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using RaftKv.Tests.Jepsenish.Simulation.Network;
 using RaftKv.Tests.Jepsenish.Simulation.Oracles;
 using RaftKv.Tests.Jepsenish.Simulation.Remote;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation;
 

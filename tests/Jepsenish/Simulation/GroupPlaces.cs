@@ -13,10 +13,11 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Faults;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation;
 

@@ -1,10 +1,11 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Raft;
 using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using RaftKv.Tests.Jepsenish.Simulation.Oracles;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation;
 

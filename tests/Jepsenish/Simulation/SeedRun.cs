@@ -1,3 +1,4 @@
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 
 namespace RaftKv.Tests.Jepsenish.Simulation;

@@ -1,10 +1,11 @@
 using RaftKv.Engine;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Faults;
 using RaftKv.Tests.Jepsenish.Simulation.Order;
 using RaftKv.Tests.Jepsenish.Simulation.Ranges;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation;
 

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Reflection;
 using RaftKv.Engine;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Mutants;
 using RaftKv.Tests.Jepsenish.Scenarios;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;

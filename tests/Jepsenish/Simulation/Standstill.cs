@@ -1,3 +1,5 @@
+using RaftKv.Tests.Harness.Scheduling;
+
 namespace RaftKv.Tests.Jepsenish.Simulation;
 
 /// <summary>Times in which no machine ran. Those longer than an election timeout must not count against the time to live of a lock.</summary>

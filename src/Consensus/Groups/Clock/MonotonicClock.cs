@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
+using RaftKv.Engine;
 
 namespace RaftKv.Consensus.Groups.Clock;
 
@@ -22,6 +23,9 @@ public sealed partial class MonotonicClock : IClock
     }
 
     public static MonotonicClock Instance { get; } = new();
+
+    /// <summary>The clock of the machine, or of the simulation on this thread.</summary>
+    public static IClock Current => Ambient.Time as IClock ?? Instance;
 
     public long Now => HasBootTime ? BootTime() : Stopwatch.GetElapsedTime(0).Ticks * TimeSpan.NanosecondsPerTick;
 

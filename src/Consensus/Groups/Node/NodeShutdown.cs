@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups.Shards;
+using RaftKv.Engine;
 using RaftKv.Engine.Store;
 
 namespace RaftKv.Consensus.Groups.Node;
@@ -74,7 +75,7 @@ internal sealed partial class NodeShutdown(Shard[] shards, Action refuseRequests
         try
         {
             for (var ended = _transfersEnded.Task; HasToTransfer; ended = _transfersEnded.Task)
-                await ended.WaitAsync(atMost, cancellationToken).ConfigureAwait(false);
+                await ended.WaitAsync(atMost, Ambient.Time, cancellationToken).ConfigureAwait(false);
         }
         catch (TimeoutException)
         {

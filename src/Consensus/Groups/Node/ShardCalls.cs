@@ -1,5 +1,6 @@
 using DotNext.Threading;
 using RaftKv.Consensus.Groups.Shards;
+using RaftKv.Engine;
 
 namespace RaftKv.Consensus.Groups.Node;
 
@@ -16,7 +17,9 @@ internal static class ShardCalls
         var left = new AsyncCountdownEvent(shards.Length);
         foreach (var shard in shards)
             shard.Inbox.Post(() => ask(shard, () => left.Signal()));
-        var all = left.WaitAsync(atMost).AsTask();
-        return await Task.WhenAny(all, nodeFailure).ConfigureAwait(false) == all && await all.ConfigureAwait(false);
+        var all = left.WaitAsync().AsTask();
+        Task ended = Task.WhenAny(all, nodeFailure);
+        await ended.WaitAsync(atMost, Ambient.Time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return all.IsCompleted;
     }
 }

@@ -103,7 +103,7 @@ internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
     /// <summary>Sets the next command. It starts with its first slice.</summary>
     public void Begin(Action command)
     {
-        _command = command;
+        _command = Ambient.Flow(command);
         _listener = Sometimes.Listener;
         _isCancelled = false;
         NextWrittenBytes = 0;

@@ -160,7 +160,7 @@ public sealed class TenantRouters
 
     private void WakeAll()
     {
-        foreach (var weak in _routers.Values)
+        foreach (var (_, weak) in _routers.OrderBy(static entry => entry.Key, StringComparer.Ordinal))
         {
             if (weak.TryGetTarget(out var router))
                 router.Wake();

@@ -1,5 +1,5 @@
 using System.Globalization;
-using System.Security.Cryptography;
+using RaftKv.Engine;
 
 namespace RaftKv.Hosting.Backup;
 
@@ -20,7 +20,7 @@ internal static class BackupIdentity
         {
             if (await catalogue.ReadAsync(CatalogueKeys.BackupCluster, Catalogue.Text, cancellationToken).ConfigureAwait(false) is { } known)
                 return ulong.Parse(known.Record, CultureInfo.InvariantCulture);
-            var number = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong)));
+            var number = BitConverter.ToUInt64(Ambient.RandomBytes(sizeof(ulong)));
             update.Require(CatalogueKeys.BackupCluster, 0).Put(CatalogueKeys.BackupCluster, number).RetryIfOutcomeIsUnknown();
             return number;
         }

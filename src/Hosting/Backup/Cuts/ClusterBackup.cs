@@ -1,5 +1,6 @@
 using System.Globalization;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.Encryption;
 using RaftKv.Hosting.Tenants;
 
@@ -54,7 +55,7 @@ internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, MasterKey?
     /// <summary>Returns the header of a new backup.</summary>
     public BackupHeader Describe(IClusterCut cut) => new()
     {
-        Id = Guid.NewGuid(), Cluster = Cluster, Time = cut.Time, ClusterTime = cut.ClusterTime,
+        Id = Ambient.NewGuid(), Cluster = Cluster, Time = cut.Time, ClusterTime = cut.ClusterTime,
         Needs = Math.Max(BackupFormat.FirstLevel, cut.Level), PauseMs = cut.Pause.TotalMilliseconds,
     };
 

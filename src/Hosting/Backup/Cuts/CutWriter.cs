@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Threading.Channels;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Store;
@@ -61,7 +62,7 @@ internal sealed class CutWriter(IClusterCut cut, TimeProvider clock)
             header = header with { Needs = Math.Max(header.Needs, DataGroup.LossLevel) };
         using var writer = await BackupWriter.BeginAsync(stream, header, described, master, cancellationToken).ConfigureAwait(false);
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, Stopping);
-        var pages = Channel.CreateBounded<Page>(PagesAhead);
+        var pages = Ambient.CreateChannel<Page>(PagesAhead);
         var reading = ReadPagesAsync(partitions, pages.Writer, ending.Token);
         try
         {

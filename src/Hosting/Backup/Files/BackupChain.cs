@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.State.Encoding;
@@ -96,7 +97,7 @@ internal sealed class BackupChain : IDisposable
         var chosen = Tenants.Where(t => tenants.Count == 0 || tenants.Contains(TenantDatabase.TenantOf(t.Name))).ToList();
         var header = Header with
         {
-            Id = Guid.NewGuid(),
+            Id = Ambient.NewGuid(),
             Previous = null,
             Encryption = null,
             IsPartial = Header.IsPartial || tenants.Count > 0,

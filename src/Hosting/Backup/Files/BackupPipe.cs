@@ -1,4 +1,5 @@
 using System.IO.Pipelines;
+using RaftKv.Engine;
 
 namespace RaftKv.Hosting.Backup;
 
@@ -8,7 +9,9 @@ internal static class BackupPipe
     /// <summary>Returns the reader's result. The reader's next read throws an exception of the writer.</summary>
     public static async Task<T> RunAsync<T>(Func<Stream, CancellationToken, Task> write, Func<Stream, Task<T>> read)
     {
-        var pipe = new Pipe(new PipeOptions(pauseWriterThreshold: 4 << 20, resumeWriterThreshold: 2 << 20, useSynchronizationContext: false));
+        var scheduler = new AmbientScheduler();
+        var pipe = new Pipe(new PipeOptions(
+            pool: null, scheduler, scheduler, pauseWriterThreshold: 4 << 20, resumeWriterThreshold: 2 << 20, useSynchronizationContext: false));
         using var ended = new CancellationTokenSource();
         var writing = Task.Run(async () =>
         {
@@ -33,5 +36,10 @@ internal static class BackupPipe
             await pipe.Reader.CompleteAsync().ConfigureAwait(false);
             await writing.ConfigureAwait(false);
         }
+    }
+
+    private sealed class AmbientScheduler : PipeScheduler
+    {
+        public override void Schedule(Action<object?> action, object? state) => Ambient.Post(action, state);
     }
 }

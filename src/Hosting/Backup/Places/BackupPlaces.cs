@@ -1,3 +1,4 @@
+using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting.Settings;
@@ -42,7 +43,7 @@ internal sealed class BackupPlaces(IFileSystem files, params IEnumerable<BackupS
     {
         const string Subject = "The place of the backups";
         var url = BackupUrl.Parse(location, Subject);
-        return new(new(BackupStore.Find(stores, url, Subject), TimeProvider.System), url)
+        return new(new(BackupStore.Find(stores, url, Subject), Ambient.Time), url)
         {
             IsFile = isFile && url.Key.Length > 0, Memory = Memory, SpoolDirectory = SpoolDirectory,
         };

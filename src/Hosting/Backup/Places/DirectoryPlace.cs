@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups.Node;
+using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting.Settings;
 
@@ -61,7 +62,7 @@ internal sealed class DirectoryPlace(IFileSystem files, string location) : IBack
         if (Writer is not null)
             DeleteUnfinished(Writer);
         // A paused process with the same writer's name can still have its file open, so no temporary name is used twice.
-        var (written, path) = (PathOf($"{Writer}+{Guid.NewGuid():N}{Unfinished}".TrimStart('+')), PathOf(name));
+        var (written, path) = (PathOf($"{Writer}+{Ambient.NewGuid():N}{Unfinished}".TrimStart('+')), PathOf(name));
         try
         {
             long length;

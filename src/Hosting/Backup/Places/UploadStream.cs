@@ -1,3 +1,4 @@
+using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting.Settings;
@@ -90,7 +91,7 @@ internal sealed class UploadStream(
         memory?.Add(MemoryPart.Backups, -_borrowed);
         if (_upload is { } upload)
         {
-            using var patience = new CancellationTokenSource(AbortTime);
+            using var patience = new TimeLimit(AbortTime);
             await requests.SendAsync(url.ToString(), 0, (client, token) => client.AbortAsync(upload, token), patience.Token)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }

@@ -106,7 +106,7 @@ internal sealed class BackupChoice(BackupDirectory directory, RestoreOptions wan
         }
 
         // Backups of earlier programs have no other order than that of the clocks.
-        var now = TimeProvider.System.GetUtcNow();
+        var now = Ambient.Time.GetUtcNow();
         return wanted.At is null && moments[^1].Header is { ClusterTime: null, Time: var newest } && newest > now + MaxClockError
             && moments.FindLast(m => m.Header.Time <= now) is { } present
             ? throw new BackupChoiceException(

@@ -105,7 +105,8 @@ internal static class ClusterJoin
             options = options with { JoinTimeout = TimeSpan.FromSeconds(3) };
         // The line end makes a RESP server answer with an error instead of waiting for more. JSON ignores it.
         byte[] line = [.. ClusterMessages.Serialize(request), .. "\r\n"u8];
-        var bytes = await TcpTransport.RequestJoinAsync(member.ToEndPoint(), line, options, cancellationToken);
+        var bytes = await (INodeSimulator.Current?.RequestJoinAsync(address, line, options.JoinTimeout, cancellationToken)
+            ?? TcpTransport.RequestJoinAsync(member.ToEndPoint(), line, options, cancellationToken));
         return bytes.Length == 0 ? null : JsonSerializer.Deserialize(bytes, ClusterMessages.Default.JoinAnswer) ?? throw new JsonException();
     }
 }

@@ -5,6 +5,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Consensus.Transport;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
@@ -92,7 +93,7 @@ internal sealed class DirectoryInspection
             if (_master is null)
                 throw new MasterKeyException(
                     $"data directory {_path} is encrypted: give its master key, by --key-file FILE or the variable RAFTKV_KEY");
-            _keys = KeyRing.Open(_files, _path, _master, identity.Incarnation, static () => DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
+            _keys = KeyRing.Open(_files, _path, _master, identity.Incarnation, static () => Ambient.Time.GetUtcNow().ToUnixTimeMilliseconds());
         }
 
         Membership? members = null;

@@ -2,7 +2,6 @@ using System.Buffers.Binary;
 using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
-using System.Security.Cryptography;
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Clock;
@@ -11,6 +10,7 @@ using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Transport;
 using RaftKv.Consensus.Transport.Security;
+using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
@@ -56,11 +56,12 @@ internal static class NodeStarter
     /// <summary>
     /// Opens and starts a node with real files, sockets and threads. With <paramref name="isAlone"/>, it runs without a network, as the
     /// only voter of all groups. With <paramref name="canMove"/>, it takes another port if its own one is in use. With a
-    /// <paramref name="discovery"/>, a new node searches its cluster.
+    /// <paramref name="discovery"/>, a new node searches its cluster. In a simulation, the node gets the simulation's threads and network.
     /// </summary>
     public static async Task<OpenNode> StartAsync(
         RaftKvOptions options,
         IFileSystem disk,
+        ProcessMemory memory,
         ILoggerFactory loggers,
         bool isAlone,
         bool canMove,
@@ -75,11 +76,13 @@ internal static class NodeStarter
             && DataDirectory.Identify(files, options.DataDirectory) is null)
             throw new RaftKvStartException(problem);
         var self = options.Members.Single(m => m.Name == options.NodeName);
-        var listen = isAlone
+        var simulator = INodeSimulator.Current;
+        var hasSockets = !isAlone && simulator is null;
+        var listen = !hasSockets
             ? new IPEndPoint(IPAddress.Loopback, 0)
             : await ResolveAsync(self, options.ListenAddress, cancellationToken);
         var security = isAlone ? null : OpenSecurity(options, listen, files, NodeLog.Create(loggers));
-        var bound = !isAlone && (listen.Port == 0 || canMove) ? ListenAtFreePort(self, listen, canMove) : null;
+        var bound = hasSockets && (listen.Port == 0 || canMove) ? ListenAtFreePort(self, listen, canMove) : null;
         if (bound is not null)
         {
             // The port is taken first, because the list of members names it.
@@ -89,15 +92,15 @@ internal static class NodeStarter
             options.Members = [self];
         }
 
-        var clock = MonotonicClock.Instance;
+        var clock = MonotonicClock.Current;
         var neighbours = new ConcurrentDictionary<string, Func<long>>();
         // A directory can have more stores than this machine would get.
         var storeCount = Math.Max(ShardsOf(options), DataDirectory.CountStores(files, options.DataDirectory));
-        var budgetOfStore = ProcessMemory.Current.BudgetOf(options, storeCount) / storeCount;
+        var budgetOfStore = memory.BudgetOf(options, storeCount) / storeCount;
         var storeOptions = new FasterStoreOptions
         {
             MemoryBytes = PowerOfTwo(options.StoreMemoryBytes),
-            RingBytes = PowerOfTwo(ProcessMemory.Current.MaxPageBytesOf(options, storeCount)),
+            RingBytes = PowerOfTwo(memory.MaxPageBytesOf(options, storeCount)),
             // The budget raises the limit when it knows the size of the indexes.
             PageLimit = budgetOfStore / 8,
             // The other half is for stores with more than their share of the keys.
@@ -107,6 +110,7 @@ internal static class NodeStarter
             MaxIndexBytes = budgetOfStore / 8,
             LogHeadroomBytes = SegmentsAhead * options.LogSegmentBytes,
             UnwrittenBytesByStore = neighbours,
+            IsSynchronous = simulator is not null,
         };
         TcpTransport? transport = null;
         ThreadedDriver? driver = null;
@@ -114,7 +118,8 @@ internal static class NodeStarter
         environment = new NodeEnvironment
         {
             Files = new RepairingFileSystem(files),
-            Locks = FileLocks.Instance,
+            Locks = LocksOf(disk),
+            Memory = memory,
             Clock = clock,
             Instruments = instruments,
             RandomNumber = RandomNumber,
@@ -131,15 +136,15 @@ internal static class NodeStarter
             Bind = (own, registry, versions, starts, handler) =>
                 isAlone
                     ? new NoTransport()
-                    : transport = Bind(
-                        own, listen, bound, self, options, registry, versions, starts, handler, security, () => driver!.Sockets.OfPeers, loggers),
+                    : simulator?.Bind(self.Address, new(own, registry, versions, starts), handler) ?? (transport = Bind(
+                        own, listen, bound, self, options, registry, versions, starts, handler, security, () => driver!.Sockets.OfPeers, loggers)),
             IsAlone = isAlone,
-            Adjust = configuration => configuration with { IsOnlyVoter = isAlone, LimitsPools = true },
-            MakeDriver = shards => driver = new ThreadedDriver(clock, shards),
-            Join = options.Join is null ? null : () => JoinAsync().GetAwaiter().GetResult(),
+            Adjust = configuration => configuration with { IsOnlyVoter = isAlone, LimitsPools = simulator is null },
+            MakeDriver = shards => simulator?.CreateDriver(shards) ?? (driver = new ThreadedDriver(clock, shards)),
+            Join = options.Join is null ? null : () => JoinAsync().ForBlocking().GetAwaiter().GetResult(),
         };
         Task<Admission> JoinAsync() => discovery is null
-            ? ClusterJoin.JoinAsync(options, options.Join!, self, bound is null ? listen : null, security, loggers, cancellationToken)
+            ? ClusterJoin.JoinAsync(options, options.Join!, self, hasSockets && bound is null ? listen : null, security, loggers, cancellationToken)
             : discovery.FindPlaceAsync(
                 DataDirectory.IdentifyProvisional(files, options.DataDirectory),
                 DataDirectory.FindLastMembers(files, options.DataDirectory),
@@ -153,8 +158,12 @@ internal static class NodeStarter
             files.StopWaiting();
             node.Runtime.Start();
             // A removed node must not vote for another removed node.
-            if (!RemovalMark.IsSet(node.Directory))
+            if (!isAlone && !RemovalMark.IsSet(node.Directory))
+            {
                 transport?.Start();
+                simulator?.Listen(self.Address);
+            }
+
             _ = node.Runtime.DisconnectOnFailureAsync();
             return node;
         }
@@ -225,13 +234,13 @@ internal static class NodeStarter
                     opened.Push(new OpeningStore(store = environment.OpenStore(paths[i], directory.Keys)));
                 try
                 {
-                    stores.Add(store.GetAwaiter().GetResult());
+                    stores.Add(store.ForBlocking().GetAwaiter().GetResult());
                 }
                 catch (StoreDamagedException damage)
                 {
                     var replacement = DamagedStores.Replace(environment, directory, i, damage, NodeLog.Create(loggers));
                     opened.Push(new OpeningStore(replacement));
-                    stores.Add(replacement.GetAwaiter().GetResult());
+                    stores.Add(replacement.ForBlocking().GetAwaiter().GetResult());
                 }
             }
 
@@ -263,10 +272,11 @@ internal static class NodeStarter
             var starts = directory.BeginStart(start);
             foreach (var store in stores.OfType<FasterStateStore>())
                 store.DirectoryLevel = () => directory.Level;
+            var memory = environment.Memory ?? ProcessMemory.For(options);
             runtime = new NodeRuntime(
-                environment.Adjust(Configuration(options, directory, environment.RandomNumber()) with
+                environment.Adjust(Configuration(options, memory, directory, environment.RandomNumber()) with
                 {
-                    Memory = new NodeMemory(CreateBudget(options, files, directory, stores, NodeLog.Create(loggers))),
+                    Memory = new NodeMemory(CreateBudget(options, memory, files, directory, stores, NodeLog.Create(loggers))),
                     CustomCommands = options.Commands.ToCode(NodeLog.Create(loggers)),
                 }),
                 directory.Members,
@@ -324,7 +334,7 @@ internal static class NodeStarter
         {
             NodeLog.ShardsChange(logger, before, shards);
             var moved = StoreDivision.Change(
-                environment.Files, directory, shards, path => environment.OpenStore(path, directory.Keys).GetAwaiter().GetResult());
+                environment.Files, directory, shards, path => environment.OpenStore(path, directory.Keys).ForBlocking().GetAwaiter().GetResult());
             NodeLog.ShardsChanged(logger, moved);
         }
         catch (Exception e) when (e is DiskFullException or StoreDamagedException)
@@ -341,7 +351,7 @@ internal static class NodeStarter
         return new WalIdentity(new Guid(bytes), identity.Number);
     }
 
-    private static NodeConfiguration Configuration(RaftKvOptions options, DataDirectory directory, ulong seed) => new()
+    private static NodeConfiguration Configuration(RaftKvOptions options, ProcessMemory memory, DataDirectory directory, ulong seed) => new()
     {
         Self = directory.Identity.Number,
         Founders = directory.Identity.FounderCount,
@@ -355,7 +365,7 @@ internal static class NodeStarter
         UnwatchedHistoryBytes = options.UnwatchedHistoryBytes,
         StorePageBytes = PowerOfTwo(options.StoreMemoryBytes),
         MaxBatchBytes = (int)Fit(options, 64 << 20),
-        MaxKeptCutBytes = ProcessMemory.Current.BudgetOf(options, directory.Stores) / 4 / directory.Stores,
+        MaxKeptCutBytes = memory.BudgetOf(options, directory.Stores) / 4 / directory.Stores,
         // An empty inbox accepts a frame of any length.
         MaxInboxBytes = Fit(options, 256 << 20),
         Seed = seed,
@@ -376,17 +386,17 @@ internal static class NodeStarter
     };
 
     private static int ShardsOf(RaftKvOptions options) =>
-        options.Shards == 0 ? MemoryDefaults.Shards(Environment.ProcessorCount, options.SizingBytes) : options.Shards;
+        options.Shards == 0 ? MemoryDefaults.Shards(Ambient.Simulator is null ? Environment.ProcessorCount : 2, options.SizingBytes) : options.Shards;
 
     private static MemoryBudget CreateBudget(
-        RaftKvOptions options, IFileSystem files, DataDirectory directory, List<IStateStore> stores, ILogger logger)
+        RaftKvOptions options, ProcessMemory memory, IFileSystem files, DataDirectory directory, List<IStateStore> stores, ILogger logger)
     {
-        var budget = ProcessMemory.Current.CreateBudget(options, stores.Count);
+        var budget = memory.CreateBudget(options, stores.Count);
         var isLarge = !directory.IsNew && stores.Sum(store => store.IndexBytes) >= budget.TightAt;
         if (options.MemoryBytes > 0 || !LargeDataMark.CheckOrSet(files, directory.FullPath, directory.Level, isLarge))
             return budget;
         NodeLog.BudgetIsWholeProcess(logger, options.NodeName, budget.Limit >> 20);
-        return ProcessMemory.Current.CreateBudget(options, stores.Count, takesAll: true);
+        return memory.CreateBudget(options, stores.Count, takesAll: true);
     }
 
     private static long Fit(RaftKvOptions options, long bytes) => MemoryDefaults.Fit(bytes, options.SizingBytes);
@@ -531,12 +541,10 @@ internal static class NodeStarter
         }
     }
 
-    internal static ulong RandomNumber()
-    {
-        Span<byte> bytes = stackalloc byte[8];
-        RandomNumberGenerator.Fill(bytes);
-        return BinaryPrimitives.ReadUInt64LittleEndian(bytes) | 1;
-    }
+    internal static ulong RandomNumber() => BinaryPrimitives.ReadUInt64LittleEndian(Ambient.RandomBytes(sizeof(ulong))) | 1;
+
+    /// <summary>Returns the locks for a disk's files. A disk in memory has its own.</summary>
+    internal static IFileLocks LocksOf(IFileSystem disk) => disk as IFileLocks ?? FileLocks.Instance;
 
     private static long Nanoseconds(TimeSpan time) => time.Ticks * 100;
 
@@ -548,7 +556,7 @@ internal static class NodeStarter
         public void Dispose()
         {
             // A store that could not be opened has nothing to dispose.
-            if (Task.WhenAny(store).GetAwaiter().GetResult().IsCompletedSuccessfully)
+            if (Task.WhenAny(store).ForBlocking().GetAwaiter().GetResult().IsCompletedSuccessfully)
                 store.Result.Dispose();
         }
     }

@@ -114,6 +114,6 @@ internal static class StoreDivision
     {
         if (store.IsDiskFull)
             throw new DiskFullException("there is no space to write the groups to their stores");
-        Thread.Sleep(1);
+        Ambient.Sleep(TimeSpan.FromMilliseconds(1));
     }
 }

@@ -1,6 +1,7 @@
 using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
+using RaftKv.Engine;
 using RaftKv.Engine.Sockets;
 using RaftKv.Hosting.Settings;
 
@@ -21,8 +22,7 @@ internal sealed class SocketDialler(RaftKvClientOptions options) : INodeDialler
     {
         if (!HostPort.TryParse(address, AddressUse.Advertise, out var node, out var problem))
             throw new IOException(problem);
-        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        timeout.CancelAfter(ConnectTime);
+        using var timeout = new TimeLimit(ConnectTime, cancellationToken);
         Stream? stream = null;
         try
         {

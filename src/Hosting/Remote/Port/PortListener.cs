@@ -3,6 +3,7 @@ using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
 using Microsoft.Extensions.Logging;
+using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
 using RaftKv.Hosting.Ports;
@@ -73,7 +74,7 @@ internal sealed class PortListener : IDisposable
             foreach (var check in listener._checks)
                 await check.StartAsync(CancellationToken.None).ConfigureAwait(false);
             port.Log.OnOpened(listener.EndPoint);
-            ThreadPool.UnsafeQueueUserWorkItem(static opened => _ = opened.AcceptAsync(), listener, preferLocal: false);
+            Ambient.Post(static opened => _ = opened.AcceptAsync(), listener);
             return listener;
         }
         catch (Exception e) when (e is SocketException or IOException or InvalidDataException or UnauthorizedAccessException)
@@ -147,7 +148,7 @@ internal sealed class PortListener : IDisposable
     private async Task<Stream> ShakeHandsAsync(Socket socket)
     {
         using var handshake = new TlsHandshake();
-        using var timeout = new CancellationTokenSource(PendingLogins.LoginTime);
+        using var timeout = new TimeLimit(PendingLogins.LoginTime);
         var tls = new SslStream(new HandshakeStream(socket, handshake));
         try
         {

@@ -2,6 +2,7 @@ using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using RaftKv.Engine;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Tenants;
 
@@ -50,7 +51,7 @@ internal sealed class SettingsService : IHostedService, IDisposable
             var (node, loggers) = (services.GetService<RaftKvNode>(), services.GetRequiredService<ILoggerFactory>());
             var stopping = services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
             var times = services.GetService<FirstReadTimes>() ?? FirstReadTimes.Default;
-            Task.Run(() => service.LoadAsync(sources, tenants, node, times, loggers, stopping)).GetAwaiter().GetResult();
+            Task.Run(() => service.LoadAsync(sources, tenants, node, times, loggers, stopping)).ForBlocking().GetAwaiter().GetResult();
         }
 
         return service;
@@ -63,7 +64,7 @@ internal sealed class SettingsService : IHostedService, IDisposable
         // If the node cannot start, its own hosted service throws the reason. The watchers log it, because a validator can fail first.
         var opening = node?.Lifecycle.OpenAsync(loggers, stopping) ?? Task.CompletedTask;
         await Task.WhenAny(opening, node?.Lifecycle.Searching ?? opening).ConfigureAwait(false);
-        await opening.WaitAsync(times.Search, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await opening.WaitAsync(times.Search, Ambient.Time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _stop = CancellationTokenSource.CreateLinkedTokenSource(tenants.Parts.Clients.Stopping);
         var stop = _stop.Token;
         using var forgiving = new ForgivingLoggerFactory(loggers);
@@ -71,7 +72,7 @@ internal sealed class SettingsService : IHostedService, IDisposable
         _watchers = Task.WhenAll(watchers.Select(WatchAsync));
         if (opening.IsCompleted)
         {
-            await Task.WhenAll(watchers.Select(watcher => watcher.FirstRead)).WaitAsync(times.Total, stopping)
+            await Task.WhenAll(watchers.Select(watcher => watcher.FirstRead)).WaitAsync(times.Total, Ambient.Time, stopping)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
         else if (!stopping.IsCancellationRequested)

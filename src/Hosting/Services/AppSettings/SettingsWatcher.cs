@@ -88,9 +88,7 @@ internal sealed partial class SettingsWatcher(SettingsSource source, TenantDirec
 
     private async Task ReadAndAwaitChangeAsync(CancellationToken stop)
     {
-        using var round = CancellationTokenSource.CreateLinkedTokenSource(stop);
-        if (!FirstRead.IsCompleted)
-            round.CancelAfter(times.Cluster);
+        using var round = new TimeLimit(FirstRead.IsCompleted ? Timeout.InfiniteTimeSpan : times.Cluster, stop);
         // The name can belong to a new tenant since the last round. A quota that is smaller than a round would refuse every round.
         var tenant = tenants.OpenWithoutQuota(source.Tenant, times.Cluster);
         var signal = new KeySignal(tenant.Client, source.Prefix.ToArray(), round.Token) { IsPrefix = true };
@@ -100,7 +98,7 @@ internal sealed partial class SettingsWatcher(SettingsSource source, TenantDirec
             await signal.WaitAsync().ConfigureAwait(false);
             var keys = await SettingsScan.ReadAsync(o => tenant.ScanAsync(source.Prefix, o, round.Token), ReadConsistency.Linearizable)
                 .ConfigureAwait(false);
-            round.CancelAfter(Timeout.InfiniteTimeSpan);
+            round.Change(Timeout.InfiniteTimeSpan);
             if (ToSettings(keys) is not { } settings)
             {
                 LoadSaved();
@@ -121,8 +119,7 @@ internal sealed partial class SettingsWatcher(SettingsSource source, TenantDirec
 
     private async Task ReadOwnReplicaAsync(CancellationToken stop)
     {
-        using var read = CancellationTokenSource.CreateLinkedTokenSource(stop);
-        read.CancelAfter(times.Replica);
+        using var read = new TimeLimit(times.Replica, stop);
         if (await tenants.Parts.Clients.OpenLocallyAsync(source.Tenant, times.Replica, read.Token).ConfigureAwait(false) is not { } client)
             return;
         var tenant = new Tenant(client);

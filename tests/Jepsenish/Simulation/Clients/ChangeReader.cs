@@ -3,6 +3,7 @@ using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Watches;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;

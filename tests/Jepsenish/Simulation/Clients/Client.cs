@@ -2,12 +2,13 @@ using System.Globalization;
 using System.Text;
 using RaftKv.Engine;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Histories;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using RaftKv.Tests.Jepsenish.Simulation.Network;
 using RaftKv.Tests.Jepsenish.Simulation.Remote;
 using RaftKv.Tests.Jepsenish.Workloads;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 

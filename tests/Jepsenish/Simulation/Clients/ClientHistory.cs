@@ -1,3 +1,4 @@
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Checkers;
 using RaftKv.Tests.Jepsenish.Checkers.Transactions;
 using RaftKv.Tests.Jepsenish.Histories;

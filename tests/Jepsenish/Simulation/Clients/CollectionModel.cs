@@ -1,5 +1,6 @@
 using RaftKv.Engine;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Workloads;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;

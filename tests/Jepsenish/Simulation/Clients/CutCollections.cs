@@ -3,6 +3,7 @@ using System.Text;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Streams;
 using RaftKv.Engine.Store;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Workloads;
 using Elements = System.Collections.Generic.List<(string Name, string Value)>;
 

@@ -4,6 +4,7 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting.Backup;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Harness.State;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;

@@ -1,5 +1,6 @@
 using System.Globalization;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Histories;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;

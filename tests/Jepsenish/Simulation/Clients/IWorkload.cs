@@ -1,3 +1,5 @@
+using RaftKv.Tests.Harness.Scheduling;
+
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 
 /// <summary>A workload: the operations of clients, and the check of their results.</summary>

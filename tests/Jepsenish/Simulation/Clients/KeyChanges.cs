@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using RaftKv.Consensus.Groups;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Watches;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;

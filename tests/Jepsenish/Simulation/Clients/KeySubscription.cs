@@ -1,3 +1,4 @@
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Histories;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using RaftKv.Tests.Jepsenish.Workloads;

@@ -1,4 +1,5 @@
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using RaftKv.Tests.Harness.Scheduling;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 

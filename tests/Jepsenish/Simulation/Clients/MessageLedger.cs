@@ -1,3 +1,4 @@
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Histories;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;

@@ -1,4 +1,5 @@
 using System.Globalization;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Histories;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;

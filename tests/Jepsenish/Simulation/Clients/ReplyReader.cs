@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Workloads;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;

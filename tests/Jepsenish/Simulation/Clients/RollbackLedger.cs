@@ -1,3 +1,5 @@
+using RaftKv.Tests.Harness.Scheduling;
+
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 
 /// <summary>

@@ -4,6 +4,7 @@ using RaftKv.Engine.Io;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting.Backup;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 

@@ -6,6 +6,7 @@ using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;

@@ -8,7 +8,7 @@ using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 

@@ -8,7 +8,8 @@ using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Tests.Harness.Io;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using RaftKv.Tests.Harness.Scheduling;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 

@@ -1,6 +1,7 @@
 using System.Globalization;
 using RaftKv.Tests.Harness.Io;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using RaftKv.Tests.Harness.Scheduling;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 

@@ -2,8 +2,9 @@ using System.Globalization;
 using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Watches;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Histories;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 

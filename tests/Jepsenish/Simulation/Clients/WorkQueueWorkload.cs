@@ -11,10 +11,11 @@ using RaftKv.Engine.State.Commands.SortedSets;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Histories;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using RaftKv.Tests.Jepsenish.Workloads;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 using QueueKeys = RaftKv.Engine.State.Commands.Queues.QueueKeys;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;

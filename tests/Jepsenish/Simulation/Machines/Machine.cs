@@ -3,6 +3,7 @@ using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Wal.Format;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Oracles;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Machines;

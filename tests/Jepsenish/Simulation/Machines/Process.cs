@@ -19,6 +19,7 @@ using RaftKv.Redis.Protocol;
 using RaftKv.Redis.Scripts;
 using RaftKv.Testing.Store;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Network;
 using RaftKv.Tests.Jepsenish.Simulation.Oracles;
@@ -41,7 +42,7 @@ internal sealed class Process : IProcess
     private readonly HashSet<uint> _hadTerm;
     private readonly long _startedAt;
     private ulong _followedIndex;
-    private SteppedDriver _driver = null!;
+    private MachineDriver _driver = null!;
 
     /// <summary>Opens the node. It runs after <see cref="Start"/>.</summary>
     /// <param name="cluster">The cluster.</param>
@@ -83,7 +84,7 @@ internal sealed class Process : IProcess
                 RandomNumber = () => random.Next() | 1,
                 OpenStore = (path, _) => OpenStore(path),
                 Bind = Transport.Bind,
-                MakeDriver = shards => _driver = new SteppedDriver(this, random, clock, options, shards),
+                MakeDriver = shards => _driver = new MachineDriver(this, random, clock, options, shards),
                 AdjustLog = o => o with
                 {
                     SegmentSize = options.SegmentBytes,

@@ -1,5 +1,6 @@
 using RaftKv.Engine;
 using RaftKv.Hosting.Requests;
+using RaftKv.Tests.Harness.Scheduling;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Machines;
 

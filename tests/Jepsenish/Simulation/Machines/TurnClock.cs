@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Tests.Harness.Scheduling;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Machines;
 

@@ -2,6 +2,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Consensus.Raft.Messages;
 using RaftKv.Engine.Buffers;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Network;

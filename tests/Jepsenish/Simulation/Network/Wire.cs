@@ -1,5 +1,6 @@
 using RaftKv.Engine;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Network;
 

@@ -7,8 +7,9 @@ using RaftKv.Consensus.Transport.Liveness;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Network;
 

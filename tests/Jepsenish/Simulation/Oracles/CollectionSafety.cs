@@ -1,6 +1,7 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.Store;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Harness.State;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Oracles;

@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Wal.Format;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Oracles;
 

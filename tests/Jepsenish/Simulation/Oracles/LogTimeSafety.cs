@@ -2,8 +2,9 @@ using System.Runtime.InteropServices;
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Groups.Replicas;
 using RaftKv.Consensus.Raft;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Oracles;
 

@@ -3,6 +3,7 @@ using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Groups.Shards;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Raft.Messages;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Oracles;

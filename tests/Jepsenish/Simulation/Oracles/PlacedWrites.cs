@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Shards;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Oracles;

@@ -4,6 +4,7 @@ using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Consensus.Groups.Replicas;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Oracles;

@@ -1,4 +1,5 @@
 using RaftKv.Engine.Store;
+using RaftKv.Tests.Harness.Scheduling;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Oracles;
 

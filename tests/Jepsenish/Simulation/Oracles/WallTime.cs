@@ -1,5 +1,6 @@
 using RaftKv.Engine;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using RaftKv.Tests.Harness.Scheduling;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Oracles;
 

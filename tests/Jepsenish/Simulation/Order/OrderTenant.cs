@@ -10,9 +10,10 @@ using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Order;
 

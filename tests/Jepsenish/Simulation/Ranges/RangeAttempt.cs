@@ -2,6 +2,7 @@ using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Transactions;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Checkers.Ranges;
 using static RaftKv.Tests.Jepsenish.Simulation.Ranges.RangeKeys;
 

@@ -2,11 +2,12 @@ using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Transactions;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Checkers.Ranges;
 using RaftKv.Tests.Jepsenish.Histories;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using static RaftKv.Tests.Jepsenish.Simulation.Ranges.RangeKeys;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Ranges;
 

@@ -4,6 +4,7 @@ using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Histories;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Workloads;

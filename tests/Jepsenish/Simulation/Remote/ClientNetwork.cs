@@ -4,6 +4,7 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Ports;
 using RaftKv.Hosting.Remote;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 

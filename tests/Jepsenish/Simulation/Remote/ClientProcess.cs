@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Hosting;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Remote;

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using RaftKv.Tests.Harness.Scheduling;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Remote;
 

@@ -1,8 +1,9 @@
 using RaftKv.Engine;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting.Remote;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Remote;
 

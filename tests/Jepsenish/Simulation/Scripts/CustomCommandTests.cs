@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Faults;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;

@@ -6,7 +6,7 @@ using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using Xunit;
 using Xunit.Abstractions;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Scripts;
 

@@ -2,7 +2,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Raft;
 using Xunit;
 using Xunit.Abstractions;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Scripts;
 

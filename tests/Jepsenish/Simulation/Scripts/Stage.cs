@@ -7,13 +7,14 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Checkers;
 using RaftKv.Tests.Jepsenish.Histories;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Faults;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using RaftKv.Tests.Jepsenish.Workloads;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Scripts;
 

@@ -3,7 +3,7 @@ using RaftKv.Engine;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using Xunit;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Scripts;
 

@@ -1,4 +1,4 @@
-namespace RaftKv.Tests.Jepsenish.Simulation;
+namespace RaftKv.Tests.Harness.Scheduling;
 
 /// <summary>Units of simulated time, in nanoseconds.</summary>
 internal static class SimulatedTime

@@ -1,6 +1,6 @@
 using RaftKv.Engine;
 
-namespace RaftKv.Tests.Jepsenish.Simulation;
+namespace RaftKv.Tests.Harness.Scheduling;
 
 /// <summary>Independent random streams from one seed, one per purpose, so that a change in one place does not affect others.</summary>
 internal static class Randomness

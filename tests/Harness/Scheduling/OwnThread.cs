@@ -1,7 +1,7 @@
 using System.Runtime.ExceptionServices;
 using RaftKv.Consensus.Groups.Turns;
 
-namespace RaftKv.Tests.Jepsenish.Simulation;
+namespace RaftKv.Tests.Harness.Scheduling;
 
 /// <summary>
 /// Runs a simulation on a new thread. Counters per thread, such as those of reads for leader placement, then start like in a new process,
@@ -10,7 +10,7 @@ namespace RaftKv.Tests.Jepsenish.Simulation;
 internal static class OwnThread
 {
     // Steps are nested while a simulated thread is suspended.
-    private const int StackBytes = 16 << 20;
+    public const int StackBytes = 16 << 20;
 
     /// <summary>True on a command's thread, which applies entries while the simulation's thread waits for it.</summary>
     public static bool IsInCommand => Thread.CurrentThread.Name == CommandThread.Name;

@@ -1,6 +1,6 @@
 using RaftKv.Consensus.Groups;
 
-namespace RaftKv.Tests.Jepsenish.Simulation.Machines;
+namespace RaftKv.Tests.Harness.Scheduling;
 
 /// <summary>Clocks of a machine: a monotonic clock with an arbitrary start and drift, and a wall clock that can jump.</summary>
 internal sealed class MachineClock(Scheduler scheduler, int driftPerMillion, long error = 0) : TimeProvider, IClock
@@ -36,10 +36,11 @@ internal sealed class MachineClock(Scheduler scheduler, int driftPerMillion, lon
     /// <inheritdoc/>
     public override DateTimeOffset GetUtcNow() => DateTimeOffset.FromUnixTimeMilliseconds(UnixMilliseconds);
 
-    /// <summary>Creates a timer in simulated time that fires once.</summary>
+    /// <summary>Creates a timer in simulated time.</summary>
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
     {
-        var timer = new OneShotTimer(scheduler, () => callback(state));
+        var context = ExecutionContext.Capture();
+        var timer = new EventTimer(scheduler, context is null ? () => callback(state) : () => ExecutionContext.Run(context, callback.Invoke, state));
         timer.Change(dueTime, period);
         return timer;
     }
@@ -61,22 +62,23 @@ internal sealed class MachineClock(Scheduler scheduler, int driftPerMillion, lon
         return left <= 0 ? 1 : left == long.MaxValue ? long.MaxValue : (long)(left / (1 + (driftPerMillion / 1e6))) + 1;
     }
 
-    private sealed class OneShotTimer(Scheduler scheduler, Action fire) : ITimer
+    private sealed class EventTimer(Scheduler scheduler, Action fire) : ITimer
     {
         private int _changes;
         private bool _isDisposed;
 
         public bool Change(TimeSpan dueTime, TimeSpan period)
         {
-            if (period != Timeout.InfiniteTimeSpan)
-                throw new NotSupportedException("a simulated timer fires once");
             var change = ++_changes;
             if (dueTime == Timeout.InfiniteTimeSpan)
                 return !_isDisposed;
             scheduler.After(dueTime.Ticks * 100, () =>
             {
-                if (!_isDisposed && change == _changes)
-                    fire();
+                if (_isDisposed || change != _changes)
+                    return;
+                if (period > TimeSpan.Zero)
+                    Change(period, period);
+                fire();
             });
             return !_isDisposed;
         }

@@ -1,6 +1,6 @@
 using System.Text;
 
-namespace RaftKv.Tests.Jepsenish.Simulation;
+namespace RaftKv.Tests.Harness.Scheduling;
 
 /// <summary>
 /// Fails a run that does far more work than any healthy cluster. A defect can propose an entry or change a record endlessly while simulated

@@ -4,24 +4,25 @@ using RaftKv.Engine;
 using RaftKv.Engine.Sockets;
 using RaftKv.Engine.Wal.Log;
 using RaftKv.Tests.Harness.Io;
-using static RaftKv.Tests.Jepsenish.Simulation.SimulatedTime;
+using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
-namespace RaftKv.Tests.Jepsenish.Simulation.Machines;
+namespace RaftKv.Tests.Harness.Scheduling;
 
 /// <summary>
 /// Runs the turns of a node as events, with the same dependencies as between the real threads. Shards continue while the log syncs, except
-/// in the mode in which the only shard waits for its writes.
+/// in the mode in which the only shard waits for its writes. A subclass adds the faults of a machine.
 /// </summary>
-internal sealed class SteppedDriver(Process process, SeededRandom random, TurnClock clock, SimulationOptions options, int shardCount) : INodeDriver
+internal class SteppedDriver(Scheduler scheduler, MachineClock clock, SeededRandom random, int shardCount) : INodeDriver
 {
     private const long UpkeepInterval = 25 * Millisecond;
 
     /// <summary>Other shards look at the log at this interval while their batches wait.</summary>
     private const long LookInterval = 5 * Millisecond;
 
-    private readonly bool _holds = options.WritesHoldShard && shardCount == 1;
     private readonly bool[] _isScheduled = new bool[shardCount];
     private readonly bool[] _isInTurn = new bool[shardCount];
+    private readonly bool[] _hasFailed = new bool[shardCount];
+    private readonly LinkedList<Action> _background = [];
     private readonly long[] _timer = new long[shardCount];
     private IReadOnlyList<Shard> _shards = [];
     private WalWriter? _log;
@@ -32,15 +33,8 @@ internal sealed class SteppedDriver(Process process, SeededRandom random, TurnCl
     private int _writer;
     private bool _hasAnswer;
 
-    // False while a turn is suspended and other events happen: reads of the clock by the log or by callers must not be suspended again.
-    private bool _turnRuns;
-    private int _running;
-
-    /// <summary>Duration for which one of the next turns is suspended; 0 for none.</summary>
-    public long StallFor { get; set; }
-
-    /// <summary>Shard whose turn is suspended; null for any.</summary>
-    public int? StallShard { get; set; }
+    // Events that wait for the end of a suspension; null without one.
+    private List<Action>? _suspended;
 
     /// <summary>True while a turn is in progress or suspended.</summary>
     public bool IsInTurn => _isInTurn.Contains(true);
@@ -50,6 +44,36 @@ internal sealed class SteppedDriver(Process process, SeededRandom random, TurnCl
 
     /// <inheritdoc/>
     public IReadOnlyList<Reactor> Reactors => [];
+
+    /// <summary>True if the only shard waits for its writes.</summary>
+    protected virtual bool WritesHoldShard => false;
+
+    /// <summary>True if a write of the log also takes the batches that are posted during its sync.</summary>
+    protected virtual bool TakesLateBatches => false;
+
+    /// <summary>Time until which the disk does not answer.</summary>
+    protected virtual long HungUntil => 0;
+
+    /// <summary>Duration of a long command's slice.</summary>
+    protected virtual long SliceTime => 0;
+
+    /// <summary>Delays all events until the returned action is called.</summary>
+    public Action Suspend()
+    {
+        var events = _suspended = [];
+        return () =>
+        {
+            _suspended = null;
+            events.ForEach(action => After(0, action));
+        };
+    }
+
+    /// <summary>Ends the threads of long commands, which would otherwise wait for a slice for ever.</summary>
+    public void StopCommands()
+    {
+        foreach (var shard in _shards)
+            shard.Context.LongCommands.Stop();
+    }
 
     /// <inheritdoc/>
     public void Wake(int shard)
@@ -62,23 +86,47 @@ internal sealed class SteppedDriver(Process process, SeededRandom random, TurnCl
     public void Start(IReadOnlyList<Shard> shards, WalWriter log, Action<Exception> onFailure)
     {
         (_shards, _log, _onFailure) = (shards, log, onFailure);
-        clock.Looked = OnLook;
         for (var i = 0; i < shards.Count; i++)
             Schedule(i);
-        process.After(UpkeepInterval, Upkeep);
+        After(UpkeepInterval, Upkeep);
     }
 
     /// <inheritdoc/>
-    public void RunInBackground(Action work) => process.After(random.Time(10 * Microsecond, 2 * Millisecond), work);
+    public void RunInBackground(Action work)
+    {
+        var waiting = _background.AddLast(work);
+        After(random.Time(10 * Microsecond, 2 * Millisecond), () => RunOnce(waiting));
+    }
 
     /// <inheritdoc/>
     public ValueTask StopAsync(string reason)
     {
         _log?.Finish();
-        foreach (var shard in _shards)
+        foreach (var shard in _shards.Where(shard => !_hasFailed[shard.Number]))
             shard.Stop(reason);
         _shards = [];
+        // No store is closed under a reader.
+        while (_background.First is { } waiting)
+            RunOnce(waiting);
         return ValueTask.CompletedTask;
+    }
+
+    /// <summary>Runs an event of the node after a delay.</summary>
+    protected virtual void After(long delay, Action action) => scheduler.After(delay, () =>
+    {
+        if (_suspended is null)
+            action();
+        else
+            _suspended.Add(action);
+    });
+
+    protected virtual long DrawSyncTime() => random.Time(100 * Microsecond, 400 * Microsecond);
+
+    protected virtual void RunTurn(Shard shard) => shard.RunTurn();
+
+    protected virtual void AfterTurn(Shard shard)
+    {
+        // Only a subclass has checks.
     }
 
     private void Schedule(int shard)
@@ -86,10 +134,18 @@ internal sealed class SteppedDriver(Process process, SeededRandom random, TurnCl
         if (_isScheduled[shard])
             return;
         _isScheduled[shard] = true;
-        process.After(WakingTime() + SliceTimeOf(_shards[shard]), () => Turn(shard));
+        After(WakingTime() + SliceTimeOf(_shards[shard]), () => Turn(shard));
     }
 
-    private long SliceTimeOf(Shard shard) => shard.Context.LongCommands.IsAnyRunning ? process.Machine.SliceTime : 0;
+    private void RunOnce(LinkedListNode<Action> work)
+    {
+        if (work.List is null)
+            return;
+        _background.Remove(work);
+        work.Value();
+    }
+
+    private long SliceTimeOf(Shard shard) => shard.Context.LongCommands.IsAnyRunning ? SliceTime : 0;
 
     /// <summary>Returns the time in which a thread wakes up.</summary>
     private long WakingTime() => random.Time(1 * Microsecond, 20 * Microsecond);
@@ -98,52 +154,34 @@ internal sealed class SteppedDriver(Process process, SeededRandom random, TurnCl
     {
         _isScheduled[number] = false;
         // Its thread is in a sync or suspended, and checks its inbox afterwards.
-        if (_shards.Count == 0 || _isInTurn[number] || (_isWriting && _holds))
+        if (_shards.Count == 0 || _hasFailed[number] || _isInTurn[number] || (_isWriting && WritesHoldShard))
             return;
         var shard = _shards[number];
         shard.Inbox.WakeUp();
-        var interrupted = _turnRuns;
-        (_isInTurn[number], _turnRuns, _running) = (true, true, number);
+        _isInTurn[number] = true;
         try
         {
-            shard.RunTurn();
+            RunTurn(shard);
         }
         catch (Exception e) when (e is not (SimulatedCrashException or SimulationViolationException or InvariantViolationException))
         {
+            _hasFailed[number] = true;
             _onFailure!(e);
             shard.Stop($"the node failed: {e.Message}");
             return;
         }
         finally
         {
-            (_isInTurn[number], _turnRuns) = (false, interrupted);
+            _isInTurn[number] = false;
         }
 
-        process.AfterTurn(shard);
+        AfterTurn(shard);
         if (_hasAnswer && _writer == number)
             EndWrite();
         if (_log!.HasPostedBatches)
             BeginWrite(number);
-        if (!_isWriting || !_holds)
+        if (!_isWriting || !WritesHoldShard)
             Sleep(shard);
-    }
-
-    /// <summary>Runs other events while the thread that has read the clock is suspended.</summary>
-    private void OnLook()
-    {
-        // A command's thread cannot run the other events: one that ends the process would wait for this thread.
-        if (StallFor == 0 || !_turnRuns || OwnThread.IsInCommand || (StallShard is { } shard && shard != _running) || !random.Chance(500))
-            return;
-        var until = process.Scheduler.Now + StallFor;
-        var stalled = _running;
-        (StallFor, _turnRuns) = (0, false);
-        process.Cluster.Story.Tell(process.Machine, "a turn stands still");
-        while (process.Cluster.Problem is null && process.Scheduler.Step(until))
-        {
-        }
-
-        (_turnRuns, _running) = (true, stalled);
-        process.Cluster.Story.Tell(process.Machine, "the turn goes on");
     }
 
     private void Sleep(Shard shard)
@@ -157,13 +195,13 @@ internal sealed class SteppedDriver(Process process, SeededRandom random, TurnCl
         var deadline = shard.NextDeadline;
         if (deadline == long.MaxValue)
             return;
-        var wait = process.Machine.Clock.Until(deadline) + WakingTime() + SliceTimeOf(shard);
-        var due = process.Scheduler.Now + wait;
+        var wait = clock.Until(deadline) + WakingTime() + SliceTimeOf(shard);
+        var due = scheduler.Now + wait;
         // An earlier timer finds nothing due and sets the next one.
-        if (_timer[shard.Number] > process.Scheduler.Now && _timer[shard.Number] <= due)
+        if (_timer[shard.Number] > scheduler.Now && _timer[shard.Number] <= due)
             return;
         _timer[shard.Number] = due;
-        process.After(wait, () =>
+        After(wait, () =>
         {
             if (_timer[shard.Number] == due)
                 _timer[shard.Number] = 0;
@@ -177,19 +215,20 @@ internal sealed class SteppedDriver(Process process, SeededRandom random, TurnCl
         if (_isWriting)
             return;
         (_isWriting, _writer) = (true, shard);
-        WritingSince = process.Scheduler.Now;
+        WritingSince = scheduler.Now;
         _log!.CollectPosted();
-        var time = random.Time(options.MinSyncTime ?? options.SyncTime / 4, options.SyncTime) * process.Machine.Faults.Slowness;
-        process.After(time + (options.SlowNode == process.Number ? SimulationOptions.SlowNodeSyncTime : 0), EndWrite);
+        After(DrawSyncTime(), EndWrite);
     }
 
     private void EndWrite()
     {
-        var hung = process.Machine.Faults.HungUntil - process.Scheduler.Now;
+        if (_shards.Count == 0)
+            return;
+        var hung = HungUntil - scheduler.Now;
         if (hung > 0)
         {
             // The fault may end earlier.
-            process.After(Math.Min(hung, UpkeepInterval), EndWrite);
+            After(Math.Min(hung, UpkeepInterval), EndWrite);
             return;
         }
 
@@ -204,7 +243,7 @@ internal sealed class SteppedDriver(Process process, SeededRandom random, TurnCl
         var write = WritingSince;
         if (_shards.Count > 1)
         {
-            process.After(LookInterval, () =>
+            After(LookInterval, () =>
             {
                 if (_hasAnswer && WritingSince == write)
                     TakeAnswer();
@@ -215,13 +254,13 @@ internal sealed class SteppedDriver(Process process, SeededRandom random, TurnCl
     private void TakeAnswer()
     {
         _hasAnswer = false;
-        if (options.MinSyncTime is null)
+        if (TakesLateBatches)
             _log!.CollectPosted();
         _log!.RunCollected();
         (_isWriting, WritingSince) = (false, null);
         if (_log.HasPostedBatches)
             BeginWrite(Math.Max(0, Array.IndexOf(_isInTurn, false)));
-        else if (_holds)
+        else if (WritesHoldShard)
             Schedule(0);
     }
 
@@ -229,8 +268,8 @@ internal sealed class SteppedDriver(Process process, SeededRandom random, TurnCl
     {
         if (_shards.Count == 0)
             return;
-        if (!_isWriting && !(_shards.Count == 1 && IsInTurn) && !_log!.HasPostedBatches && process.Machine.Faults.HungUntil <= process.Scheduler.Now)
+        if (!_isWriting && !(_shards.Count == 1 && IsInTurn) && !_log!.HasPostedBatches && HungUntil <= scheduler.Now)
             _log.RunOnce();
-        process.After(UpkeepInterval, Upkeep);
+        After(UpkeepInterval, Upkeep);
     }
 }

@@ -1,4 +1,4 @@
-namespace RaftKv.Tests.Jepsenish.Simulation;
+namespace RaftKv.Tests.Harness.Scheduling;
 
 /// <summary>
 /// Simulated time and all future events. Single-threaded; simultaneous events run in the order of their creation. <see cref="Hash"/> covers
