@@ -53,6 +53,11 @@ internal static class SourceTypes
     public static IEnumerable<string> DeclaredIn(string folder, string space) =>
         Declarations.Where(type => type.Folder == folder && type.Namespace == space).Select(type => $"{space}.{type.Name}");
 
+    /// <summary>True if <c>src</c> declares a type with this name, which is <c>Outer.Inner</c> for a nested one.</summary>
+    public static bool IsDeclared(string name) => name.Split('.') is [var outer, var inner]
+        ? ByName[outer].SelectMany(type => type.Members).Any(member => member.IsType && member.Name == inner)
+        : ByName.Contains(name);
+
     /// <summary>Returns the namespace of a file; null if it declares none.</summary>
     public static string? NamespaceOf(SourceTree.SourceFile file) =>
         RootOf(file).ChildNodes().OfType<BaseNamespaceDeclarationSyntax>().FirstOrDefault()?.Name.ToString();
