@@ -246,7 +246,7 @@ public abstract class Operation
     internal FetchedRecords? Fetched { get; set; }
 
     /// <summary>The query's part of <see cref="RequestMemory.Reads"/>; null if it has needed none.</summary>
-    internal MemoryLane.Reservation? ReadMemory { get; set; }
+    internal MemoryAccount.Allotment? ReadMemory { get; set; }
 
     /// <summary>True if a result keeps its <see cref="ReadMemory"/> until the subclass calls <see cref="ReleaseFetched"/>.</summary>
     internal virtual bool KeepsReadMemory => false;

@@ -1,7 +1,7 @@
 namespace RaftKv.Consensus.Groups;
 
-/// <summary>The places in which long commands of a partition wait.</summary>
-internal enum Lane
+/// <summary>Kinds of long commands of a partition that wait separately.</summary>
+internal enum WaitKind
 {
     Writes,
     Reads,
@@ -38,7 +38,7 @@ internal sealed class TenantShare(ulong key, long defaultQuantum)
     public long Reserved { get; set; }
 
     /// <summary>The partitions whose long reads or writes wait for the debt, in the order in which they may continue.</summary>
-    public List<(PartitionFlow Flow, Lane Lane)> Line { get; } = [];
+    public List<(PartitionFlow Flow, WaitKind Kind)> Line { get; } = [];
 
     /// <summary>True if the first of <see cref="Line"/> could continue when this round began.</summary>
     public bool IsFirstCalled { get; set; }

@@ -46,7 +46,7 @@ public sealed class MemoryBudget(Func<long> limit, int shards)
     /// </summary>
     public Func<long>? SpareOnMachine { get; init; }
 
-    /// <summary>The account of the node's requests.</summary>
+    /// <summary>The memory of the node's requests.</summary>
     public RequestMemory Requests { get => field ?? Interlocked.CompareExchange(ref field, new(this), null) ?? field; internal set; }
 
     /// <summary>Bytes that only the removal of data frees.</summary>

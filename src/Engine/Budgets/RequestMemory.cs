@@ -1,8 +1,8 @@
 namespace RaftKv.Engine.Budgets;
 
-/// <summary>The account of the memory that requests take in a node, on all ports. See docs/inside/memory.md. Thread-safe.</summary>
+/// <summary>The accounts of the memory that requests take in a node, on all ports. See docs/inside/memory.md. Thread-safe.</summary>
 /// <remarks>
-/// A request reserves in the order <see cref="Input"/>, <see cref="Replies"/>, <see cref="Reads"/>, and never waits for an earlier lane. So a
+/// A request reserves in the order <see cref="Input"/>, <see cref="Replies"/>, <see cref="Reads"/>, and never waits for an earlier account. So a
 /// request that holds input gets room for its result.
 /// A submitted command is in memory already, so waiting would free nothing. It is refused only if the process cannot hold it.
 /// </remarks>
@@ -14,7 +14,7 @@ public sealed class RequestMemory
     /// <summary>Memory for each byte in <see cref="Input"/>: a buffer that doubles while it is filled, and the command.</summary>
     public const long InputCopies = 3;
 
-    /// <summary>Results up to this length need no reservation, because the number of requests limits them.</summary>
+    /// <summary>Results up to this length need no allotment, because the number of requests limits them.</summary>
     public const int ShortResultBytes = 4096;
 
     /// <summary>A single tenant's commands leave a sixteenth to the others.</summary>
@@ -22,7 +22,7 @@ public sealed class RequestMemory
 
     /// <summary>Bytes that fit into the smallest budget beside any data.</summary>
     private const long FewBytes = 4 << 20;
-    private const long MaxLaneBytes = 1 << 30, SmallBacklog = 256 << 10;
+    private const long MaxAccountBytes = 1 << 30, SmallBacklog = 256 << 10;
 
     private readonly FairAllowance<string> _commands = new(Ratio);
     private readonly FreeHeap? _heap;
@@ -32,17 +32,17 @@ public sealed class RequestMemory
     public RequestMemory(MemoryBudget budget)
     {
         (_budget, _heap) = (budget, budget.Heap);
-        (Input, Replies, Reads) = (new(LimitOfLane), new(LimitOfLane), new(LimitOfLane));
+        (Input, Replies, Reads) = (new(LimitOfAccount), new(LimitOfAccount), new(LimitOfAccount));
     }
 
     /// <summary>Long commands, frames and bodies, from their arrival to their answer.</summary>
-    public MemoryLane Input { get; init; }
+    public MemoryAccount Input { get; init; }
 
     /// <summary>Long results, until their client has received them.</summary>
-    public MemoryLane Replies { get; init; }
+    public MemoryAccount Replies { get; init; }
 
     /// <summary>Records from disk, the buffers of queries, and reserved keys. No client can keep this memory for long.</summary>
-    public MemoryLane Reads { get; init; }
+    public MemoryAccount Reads { get; init; }
 
     public long Used => _commands.Used + Input.Used + Replies.Used + Reads.Used;
 
@@ -79,5 +79,5 @@ public sealed class RequestMemory
         _heap?.Add(bytes);
     }
 
-    private long LimitOfLane() => Math.Min(Math.Max((_budget.Limit - _budget.DataBytes) / 5, _budget.Limit / 12), MaxLaneBytes);
+    private long LimitOfAccount() => Math.Min(Math.Max((_budget.Limit - _budget.DataBytes) / 5, _budget.Limit / 12), MaxAccountBytes);
 }

@@ -250,14 +250,14 @@ public sealed class AsyncSocket : IDisposable
 
     /// <summary>
     /// Keeps the connection open after <see cref="Dispose"/>, until the remote end closes it or this process ends. Returns false if the
-    /// system does not support this: <see cref="SocketKeeper"/>. The remote end must send nothing from now on.
+    /// system does not support this: <see cref="SocketHolder"/>. The remote end must send nothing from now on.
     /// </summary>
     /// <param name="keepAliveSeconds">Idle time after which the kernel sends TCP keep-alives.</param>
     public bool TryKeepOpen(int keepAliveSeconds)
     {
         _socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
         _socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, keepAliveSeconds);
-        return SocketKeeper.TryKeep(_socket);
+        return SocketHolder.TryKeep(_socket);
     }
 
     /// <summary>Closes the socket. Pending calls end with an exception.</summary>

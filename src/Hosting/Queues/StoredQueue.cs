@@ -163,7 +163,7 @@ internal sealed class StoredQueue
         var query = CollectionCommands.Encode(into => QueuePeekCommand.Encode(into, DueKey, isPoll));
         var result = await SendAsync(Client, query, null, cancellationToken, isOfWorker).ConfigureAwait(false);
         // A call must see the messages of transactions that have committed. A worker hears of them through its watch.
-        if (isPoll && !isOfWorker && Wait() > 0 && QueuePeekCommand.HasReservations(new CommandResult(result)))
+        if (isPoll && !isOfWorker && Wait() > 0 && QueuePeekCommand.HasReservedNumbers(new CommandResult(result)))
         {
             query = CollectionCommands.Encode(into => QueuePeekCommand.Encode(into, DueKey));
             result = await SendAsync(Client, query, null, cancellationToken, isFollowUp: true).ConfigureAwait(false);

@@ -3,7 +3,7 @@ using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting.Collections;
 
-/// <summary>Serves one queue in all tenants. A tenant has a <see cref="TenantLane{T}"/> only while it may have work.</summary>
+/// <summary>Serves one queue in all tenants. A tenant has a <see cref="TenantConsumer{T}"/> only while it may have work.</summary>
 /// <remarks>Invariant: no state of a tenant ends the pool or holds its workers (<c>WorkerPoolTests</c>).</remarks>
 /// <typeparam name="T">Type of the values.</typeparam>
 /// <param name="sample">The queue in any tenant.</param>
@@ -17,7 +17,7 @@ internal sealed class WorkerPool<T>(
     Func<string, (TenantQueue<T> Queue, Func<QueueMessage<T>, CancellationToken, Task> Handler)> open)
 {
     private readonly Lock _gate = new();
-    private readonly Dictionary<string, (TenantLane<T> Lane, Task Run)> _lanes = [];
+    private readonly Dictionary<string, (TenantConsumer<T> Consumer, Task Run)> _consumers = [];
     private readonly ConcurrentDictionary<uint, long> _stalledAt = [];
     private CancellationToken _caller;
     private bool _needsSweep;
@@ -47,7 +47,7 @@ internal sealed class WorkerPool<T>(
             await stop.CancelAsync().ConfigureAwait(false);
             Task ended;
             lock (_gate)
-                ended = Task.WhenAll(_lanes.Values.Select(static entry => entry.Run));
+                ended = Task.WhenAll(_consumers.Values.Select(static entry => entry.Run));
             await ended.ConfigureAwait(false);
         }
 
@@ -72,11 +72,11 @@ internal sealed class WorkerPool<T>(
     /// <summary>True if a take has stalled in a group after a timestamp of the client's clock.</summary>
     public bool HasStalledSince(uint group, long timestamp) => _stalledAt.TryGetValue(group, out var stalledAt) && stalledAt > timestamp;
 
-    /// <summary>Removes the lane of an idle tenant, unless a change has arrived meanwhile.</summary>
+    /// <summary>Removes the consumer of an idle tenant, unless a change has arrived meanwhile.</summary>
     public bool TryRemove(string tenant)
     {
         lock (_gate)
-            return !_lanes[tenant].Lane.HasChange && _lanes.Remove(tenant);
+            return !_consumers[tenant].Consumer.HasChange && _consumers.Remove(tenant);
     }
 
     private async Task FollowAsync(CancellationToken stop)
@@ -110,21 +110,21 @@ internal sealed class WorkerPool<T>(
             QueueLog.PoolCannotTake(sample, problem, QueueBackoff.Pause);
     }
 
-    /// <summary>Makes the lane of a tenant read its queue. Returns the first read of a new lane.</summary>
+    /// <summary>Makes the consumer of a tenant read its queue. Returns the first read of a new consumer.</summary>
     private Task Notify(string tenant, CancellationToken stop)
     {
         lock (_gate)
         {
-            if (_lanes.TryGetValue(tenant, out var known))
+            if (_consumers.TryGetValue(tenant, out var known))
             {
-                known.Lane.Notify();
+                known.Consumer.Notify();
                 return Task.CompletedTask;
             }
 
             var (queue, handler) = open(tenant);
-            var lane = new TenantLane<T>(this, tenant, queue, handler, stop);
-            _lanes.Add(tenant, (lane, Task.Run(lane.RunAsync, CancellationToken.None)));
-            return lane.FirstRead;
+            var consumer = new TenantConsumer<T>(this, tenant, queue, handler, stop);
+            _consumers.Add(tenant, (consumer, Task.Run(consumer.RunAsync, CancellationToken.None)));
+            return consumer.FirstRead;
         }
     }
 
@@ -133,8 +133,8 @@ internal sealed class WorkerPool<T>(
         Volatile.Write(ref _needsSweep, true);
         lock (_gate)
         {
-            foreach (var (lane, _) in _lanes.Values)
-                lane.Notify();
+            foreach (var (consumer, _) in _consumers.Values)
+                consumer.Notify();
         }
     }
 }

@@ -109,7 +109,7 @@ internal sealed class TenantClient(
         };
 
     /// <summary>Returns a pinned client for reads whose results need memory. Without room, a read is unavailable.</summary>
-    public TenantClient WithReservations(Func<Func<int, bool>> reserve) =>
+    public TenantClient WithResultMemory(Func<Func<int, bool>> reserve) =>
         new(_executor, Pin().Keys, limits, timeout, limiter, Context) { LimiterUser = LimiterUser, Creation = Creation, ReserveResult = reserve };
 
     /// <summary>True if the other client was opened with the same name.</summary>

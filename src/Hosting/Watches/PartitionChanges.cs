@@ -10,7 +10,7 @@ internal sealed class PartitionChanges(
     TenantClient client, byte[] prefix, WatchOptions options, Func<int, CancellationToken, ValueTask>? resize, CancellationToken cancellationToken)
     : IChangeSource
 {
-    /// <summary>Length of a page for a reader whose memory counts. Hundreds of them may hold one without a reservation.</summary>
+    /// <summary>Length of a page for a reader whose memory counts. Hundreds of them may hold one without an allotment.</summary>
     private const int CountedPageBytes = 32 << 10;
 
     public long Now => client.Executor.Now;

@@ -3,7 +3,7 @@ namespace RaftKv.Redis.Connections;
 /// <summary>
 /// Chooses whom to disconnect when the connections hold too much that cannot wait: received commands, queues of MULTI, messages of channels.
 /// Above the limit the tenant with the most memory loses its largest connection, like maxmemory-clients in Redis.
-/// Replies with a reservation are not counted here. Thread-safe.
+/// Replies with an allotment are not counted here. Thread-safe.
 /// </summary>
 /// <remarks>
 /// Invariant: a connection below <see cref="ReportStep"/> is not counted and never disconnected (RespMemoryTests).

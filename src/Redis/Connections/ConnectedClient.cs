@@ -22,7 +22,7 @@ internal sealed class ConnectedClient
     /// <summary>Reported memory of the connection beside <see cref="ReservedBytes"/>, bytes.</summary>
     public long HeldBytes { get; set; }
 
-    /// <summary>Bytes of the results and replies that have a reservation.</summary>
+    /// <summary>Bytes of the results and replies that have an allotment.</summary>
     public long ReservedBytes { get; set; }
 
     /// <summary>True if reserved memory waits for the client. The connection then has to run regularly, to charge that time.</summary>
@@ -31,7 +31,7 @@ internal sealed class ConnectedClient
     /// <summary>True if the connection holds input, and waits for the memory of a reply.</summary>
     public bool WaitsWithInput { get; set; }
 
-    /// <summary>Set by <see cref="SlowClientMonitor"/>: read without a reservation, so that the client can go on to read its replies.</summary>
+    /// <summary>Set by <see cref="SlowClientMonitor"/>: read without an allotment, so that the client can go on to read its replies.</summary>
     public bool MustBeRead { get; set; }
 
     /// <summary>True while reading ahead waits for a batched send. If the socket is full then, only the monitor wakes the connection.</summary>

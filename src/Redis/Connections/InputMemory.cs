@@ -7,12 +7,13 @@ namespace RaftKv.Redis.Connections;
 /// A connection's part of <see cref="RequestMemory.Input"/>. Without memory for a long command the connection is not read, and without memory
 /// for a long pipeline it has fewer operations in flight. Used by its connection only.
 /// </summary>
-internal sealed class InputMemory(MemoryLane lane, RespSession session, CommandInput input, PendingOperations pending, Action wake) : IDisposable
+internal sealed class InputMemory(MemoryAccount account, RespSession session, CommandInput input, PendingOperations pending, Action wake)
+    : IDisposable
 {
     /// <summary>Stands for the tenant of clients without a token, which must not take the share of the default tenant.</summary>
     public const string Strangers = "(strangers)";
 
-    /// <summary>Received bytes, and memory of a pipeline, that need no reservation.</summary>
+    /// <summary>Received bytes, and memory of a pipeline, that need no allotment.</summary>
     private const int FreeInput = 32 << 10, FreePipeline = 96 << 10;
 
     /// <summary>Memory of an argument beside its bytes. A key of MGET becomes a command, which is copied into a batch.</summary>
@@ -21,10 +22,10 @@ internal sealed class InputMemory(MemoryLane lane, RespSession session, CommandI
     /// <summary>Memory of an operation with a short result.</summary>
     private const long OperationBytes = 512 + RequestMemory.ShortResultBytes;
 
-    private MemoryLane.Reservation? _received, _pipeline;
+    private MemoryAccount.Allotment? _received, _pipeline;
 
-    // The last reservation that an operation has taken. Operations end in their order.
-    private MemoryLane.Reservation? _passed;
+    // The last allotment that an operation has taken. Operations end in their order.
+    private MemoryAccount.Allotment? _passed;
 
     public bool IsWaiting => _received is { IsWaiting: true };
 
@@ -46,15 +47,15 @@ internal sealed class InputMemory(MemoryLane lane, RespSession session, CommandI
     {
         if (ReceivedCost is not (> 0 and var bytes))
             return true;
-        _received ??= lane.Begin(Tenant, this);
+        _received ??= account.Begin(Tenant, this);
         return session.NeedsAuthentication ? _received.TryGrowAhead(bytes) : _received.GrowOrWait(bytes, wake);
     }
 
     /// <summary>True if another operation may join those in flight.</summary>
     public bool TryReserveOperation() => PipelineCost is var bytes
-        && (bytes <= (_pipeline?.Bytes ?? 0) || (_pipeline ??= lane.Begin(Tenant, this)).TryGrowAhead(bytes + (bytes / 2) + FreePipeline));
+        && (bytes <= (_pipeline?.Bytes ?? 0) || (_pipeline ??= account.Begin(Tenant, this)).TryGrowAhead(bytes + (bytes / 2) + FreePipeline));
 
-    /// <summary>Gives the reservation to the operation of a long command. The next command then waits for its own turn.</summary>
+    /// <summary>Gives the allotment to the operation of a long command. The next command then waits for its own turn.</summary>
     public void OnOperationAdded(RespOperation operation)
     {
         if (HasInput && operation.Command.Length > Math.Max(FreeInput, input.UnreadBytes))
@@ -64,7 +65,7 @@ internal sealed class InputMemory(MemoryLane lane, RespSession session, CommandI
     /// <summary>Charges a wait to the received bytes and the long commands. False if the client has to be disconnected.</summary>
     public bool TryCharge(TimeSpan waited)
     {
-        for (var operation = pending.First; operation is not null && lane.IsContended; operation = operation.Following)
+        for (var operation = pending.First; operation is not null && account.IsContended; operation = operation.Following)
         {
             if (operation.InputMemory?.TryCharge(waited) is false)
                 return false;

@@ -129,7 +129,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
             return Refuse(command, plan.Error);
         }
 
-        // The first step only reads its sources. As a log entry it would return them without a reservation.
+        // The first step only reads its sources. As a log entry it would return them without an allotment.
         if (plan.Steps is ReadThenWrite)
         {
             (kind, keys) = (OperationKind.Read, new RequestKeys(session.Keys));

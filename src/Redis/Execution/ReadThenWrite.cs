@@ -9,7 +9,7 @@ namespace RaftKv.Redis.Execution;
 /// values, writes on the condition that their keys are unchanged, and begins again if they have changed. So it takes
 /// effect atomically and once.
 /// Invariant: the write has a condition for each key that was read (BitCommandTests, TenantCommandTests).
-/// Invariant: the read reserves the memory of the write, so a built write never waits for a reservation (StepMemoryTests).
+/// Invariant: the read reserves the memory of the write, so a built write never waits for an allotment (StepMemoryTests).
 /// </summary>
 internal abstract class ReadThenWrite : SteppedCommand
 {
@@ -122,7 +122,7 @@ internal abstract class ReadThenWrite : SteppedCommand
             return false;
         }
 
-        // The read may wait for memory, and the buffer of a failed write has no reservation.
+        // The read may wait for memory, and the buffer of a failed write has no allotment.
         operation.Command.Dispose();
         using var sink = new CommandSink();
         sink.Begin(operation.Command, isOnePartition: false);

@@ -67,8 +67,8 @@ internal sealed class RespOperation(PendingOperations pending) : Operation
 
     public string Tenant { get; set; } = "";
 
-    /// <summary>The reservation for a long command; otherwise null.</summary>
-    public MemoryLane.Reservation? InputMemory { get; set; }
+    /// <summary>The allotment for a long command; otherwise null.</summary>
+    public MemoryAccount.Allotment? InputMemory { get; set; }
 
     /// <summary>Bytes of the result that count against limits.</summary>
     public int CountedBytes => Result.Length > UncountedResultBytes ? Result.Length : 0;
@@ -79,8 +79,8 @@ internal sealed class RespOperation(PendingOperations pending) : Operation
     /// <summary>True for a write whose reply may contain a value.</summary>
     public bool ReturnsValue { get; set; }
 
-    /// <summary>The reservation for a long result and its reply; otherwise null.</summary>
-    public MemoryLane.Reservation? ReplyMemory { get; set; }
+    /// <summary>The allotment for a long result and its reply; otherwise null.</summary>
+    public MemoryAccount.Allotment? ReplyMemory { get; set; }
 
     /// <summary>Length of the result for which a read has had no memory; otherwise 0.</summary>
     public long LackedBytes { get; set; }

@@ -12,7 +12,7 @@ namespace RaftKv.Redis.Execution;
 /// <remarks>
 /// Invariant: a write with a limit above <see cref="RespOperation.UncountedResultBytes"/> has reserved that many bytes (ResultRoomTests).
 /// </remarks>
-internal sealed class ResultLimits(MemoryLane lane, Action wake) : IDisposable
+internal sealed class ResultLimits(MemoryAccount account, Action wake) : IDisposable
 {
     /// <summary>The lowest limit, and the highest one for a read in a chain, bytes.</summary>
     private const int MinLimit = 1 << 10, MaxReadLimit = 256 << 10;
@@ -23,25 +23,25 @@ internal sealed class ResultLimits(MemoryLane lane, Action wake) : IDisposable
     /// <summary>Expected result of each command in an EXEC, bytes.</summary>
     private const long BytesOfQueued = 48;
 
-    /// <summary>Memory of a computation that needs no reservation, bytes.</summary>
+    /// <summary>Memory of a computation that needs no allotment, bytes.</summary>
     private const long FreeWork = 128 << 10;
 
-    // Reservations of replies that are written and not sent yet.
-    private readonly List<MemoryLane.Reservation> _unsent = [];
-    private MemoryLane.Reservation? _awaited;
+    // Allotments of replies that are written and not sent yet.
+    private readonly List<MemoryAccount.Allotment> _unsent = [];
+    private MemoryAccount.Allotment? _awaited;
     private long _sum;
 
     // The longest recent result. It decreases with each reply.
     private int _expectedBytes;
 
-    /// <summary>True if unsent replies have a reservation.</summary>
+    /// <summary>True if unsent replies have an allotment.</summary>
     public bool HasUnsent => _unsent.Count > 0;
 
     /// <summary>True if one of these replies has the result of a write.</summary>
     public bool HasUnsentWrites { get; private set; }
 
-    /// <inheritdoc cref="MemoryLane.IsBusy"/>
-    public bool IsBusy => lane.IsBusy;
+    /// <inheritdoc cref="MemoryAccount.IsBusy"/>
+    public bool IsBusy => account.IsBusy;
 
     /// <summary>Bytes granted to a waiting operation. They stay unused while the client does not read its earlier replies.</summary>
     public long GrantedBytes => _awaited?.Bytes ?? 0;
@@ -81,14 +81,14 @@ internal sealed class ResultLimits(MemoryLane lane, Action wake) : IDisposable
         var bytes = CostOf(operation, resultBytes);
         if (bytes == 0)
             return true;
-        var memory = operation.ReplyMemory ??= lane.Begin(operation.Tenant, this);
+        var memory = operation.ReplyMemory ??= account.Begin(operation.Tenant, this);
         return isNext ? memory.TryGrow(bytes) : memory.TryGrowAhead(bytes);
     }
 
     /// <summary>Reserves the memory for a reply that is written at once, without an operation.</summary>
     public bool TryReserveUnsent(string tenant, int bytes)
     {
-        var memory = lane.Begin(tenant, this);
+        var memory = account.Begin(tenant, this);
         if (!memory.TryGrow(RequestMemory.ReplyCopies * bytes))
             return false;
         _unsent.Add(memory);
@@ -119,7 +119,7 @@ internal sealed class ResultLimits(MemoryLane lane, Action wake) : IDisposable
     /// <summary>Charges a wait to the unsent replies and the results behind them. False if the client has to be disconnected.</summary>
     public bool TryCharge(RespOperation? first, TimeSpan waited)
     {
-        if (!lane.IsContended)
+        if (!account.IsContended)
             return true;
         var hasTime = true;
         foreach (var memory in _unsent)
@@ -179,7 +179,7 @@ internal sealed class ResultLimits(MemoryLane lane, Action wake) : IDisposable
     }
 
     private bool GrowOrWait(RespOperation first, long bytes) =>
-        (_awaited = first.ReplyMemory ??= lane.Begin(first.Tenant, this)).GrowOrWait(bytes, wake);
+        (_awaited = first.ReplyMemory ??= account.Begin(first.Tenant, this)).GrowOrWait(bytes, wake);
 
     private uint Guess(RespOperation operation)
     {

@@ -69,7 +69,7 @@ internal sealed class RespWriter(IBufferWriter<byte> output)
 
     public void Bulk(ReadOnlySpan<byte> value)
     {
-        // Common case: one reservation for header, small value and trailer.
+        // Common case: one span for header, small value and trailer.
         if (value.Length <= 2048)
         {
             var span = Output.GetSpan(value.Length + MaxHeaderLength);

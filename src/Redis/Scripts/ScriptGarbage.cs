@@ -27,7 +27,7 @@ internal sealed class ScriptGarbage(long heapLimit, Func<bool, long> measureHeap
 
     public TimeSpan LongestWait { get; init; } = TimeSpan.FromSeconds(1);
 
-    /// <summary>Completes when the caller may release the reservation for bytes that have become garbage.</summary>
+    /// <summary>Completes when the caller may release the memory for bytes that have become garbage.</summary>
     public async Task CollectIfShortAsync(long bytes)
     {
         if (bytes <= FewBytes || heapLimit > SmallHeap || heapLimit - measureHeap(false) >= MinFreeBytes)

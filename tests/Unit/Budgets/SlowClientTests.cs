@@ -14,7 +14,7 @@ public sealed class SlowClientTests
 
     private static readonly TimeSpan Second = TimeSpan.FromSeconds(1), Hour = TimeSpan.FromHours(1);
 
-    private readonly MemoryLane _lane = new(static () => 1 << 20);
+    private readonly MemoryAccount _account = new(static () => 1 << 20);
 
     /// <summary>The tenant that waits for tenant a, and the seconds until the disconnection.</summary>
     public static TheoryData<string?, int> Waiters => new() { { "b", 3 }, { "a", 60 }, { null, Never } };
@@ -26,7 +26,7 @@ public sealed class SlowClientTests
         using var memory = Hold(waiting);
         var (context, request) = (new DefaultHttpContext(), new TimedRequest());
         context.Features.Set<IHttpRequestLifetimeFeature>(request);
-        context.Features.Set(new SlowClientGuard(request, _lane.Begin("a"), memory));
+        context.Features.Set(new SlowClientGuard(request, _account.Begin("a"), memory));
         while (request.Seconds < Never)
         {
             var piece = new TaskCompletionSource();
@@ -57,7 +57,7 @@ public sealed class SlowClientTests
     public void Time_in_which_a_client_delays_only_itself_does_not_count()
     {
         using var memory = Hold(null);
-        Assert.False(_lane.Begin("a", this).GrowOrWait(Length, static () => { }));
+        Assert.False(_account.Begin("a", this).GrowOrWait(Length, static () => { }));
         Assert.True(memory.TryCharge(Hour));
         Wait("b");
         Assert.True(memory.TryCharge(Second));
@@ -66,7 +66,7 @@ public sealed class SlowClientTests
     [Fact]
     public void A_client_with_little_memory_has_any_time_while_other_tenants_wait_for_each_other()
     {
-        using var little = _lane.Begin("c");
+        using var little = _account.Begin("c");
         Assert.True(little.TryGrow(1_000));
         using var memory = Hold("b");
         Assert.True(little.TryCharge(Hour));
@@ -94,11 +94,11 @@ public sealed class SlowClientTests
     [Theory]
     [InlineData(8, false)]
     [InlineData(2, true)]
-    public void A_tenant_with_much_of_the_lane_waits_for_itself_although_another_one_is_exempt(int divisor, bool expected)
+    public void A_tenant_with_much_of_the_account_waits_for_itself_although_another_one_is_exempt(int divisor, bool expected)
     {
         using var exempt = Hold(null);
-        using var own = _lane.Begin("b");
-        Assert.True(own.TryGrow(_lane.Limit / divisor));
+        using var own = _account.Begin("b");
+        Assert.True(own.TryGrow(_account.Limit / divisor));
         Assert.Equal(expected, Wait("b").WaitsForOwnTenant);
     }
 
@@ -109,26 +109,26 @@ public sealed class SlowClientTests
     public async Task An_http_request_waits_longer_for_the_turns_of_other_tenants(string holder, bool waitsForTurns, int timeouts)
     {
         var clock = new HastyClock();
-        var lane = new MemoryLane(static () => 1 << 20) { Clock = clock };
-        Assert.True(lane.Begin(holder).TryGrow(Length));
-        using var waiting = lane.Begin("a");
+        var account = new MemoryAccount(static () => 1 << 20) { Clock = clock };
+        Assert.True(account.Begin(holder).TryGrow(Length));
+        using var waiting = account.Begin("a");
         waiting.WaitsForTurns = waitsForTurns;
         Assert.False(await waiting.TryResizeAsync(Length, default));
         Assert.Equal(timeouts, clock.Timers);
     }
 
-    private MemoryLane.Reservation Hold(string? waiting)
+    private MemoryAccount.Allotment Hold(string? waiting)
     {
-        var memory = _lane.Begin("a", this);
+        var memory = _account.Begin("a", this);
         Assert.True(memory.TryGrow(Length));
         if (waiting is not null)
             Wait(waiting);
         return memory;
     }
 
-    private MemoryLane.Reservation Wait(string tenant)
+    private MemoryAccount.Allotment Wait(string tenant)
     {
-        var memory = _lane.Begin(tenant);
+        var memory = _account.Begin(tenant);
         Assert.False(memory.GrowOrWait(Length, static () => { }));
         return memory;
     }

@@ -137,17 +137,17 @@ public sealed class KeyReservationTests : IDisposable
     [Fact]
     public void A_reservation_takes_only_spare_memory_and_keeps_it_until_its_end()
     {
-        var lane = _node.Replica.Configuration.Memory.Budget.Requests.Reads;
-        using (var other = lane.Begin("other"))
+        var account = _node.Replica.Configuration.Memory.Budget.Requests.Reads;
+        using (var other = account.Begin("other"))
         {
-            Assert.True(other.TryGrow(lane.Limit));
+            Assert.True(other.TryGrow(account.Limit));
             Assert.Equal(ReservationAnswer.Refused, AnswerOf(Reserve(1, "a", "a")));
         }
 
         Assert.Equal(ReservationAnswer.Granted, AnswerOf(Reserve(2, "a", "a")));
-        Assert.True(lane.Used > 0);
+        Assert.True(account.Used > 0);
         Commit(2, "a");
-        Assert.Equal(0, lane.Used);
+        Assert.Equal(0, account.Used);
     }
 
     [Fact]

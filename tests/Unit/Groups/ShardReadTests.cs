@@ -165,10 +165,10 @@ public sealed class ShardReadTests : IDisposable
     [InlineData(OperationStatus.Unavailable)]
     public void Records_are_fetched_only_when_they_have_memory(OperationStatus expected)
     {
-        var lane = _node.Shard.Context.Configuration.Memory.Budget.Requests.Reads;
-        using var shared = lane.Begin("a");
-        using var exempt = lane.Begin("b");
-        Assert.True(shared.TryGrow(lane.Limit) && exempt.TryGrow(lane.Limit));
+        var account = _node.Shard.Context.Configuration.Memory.Budget.Requests.Reads;
+        using var shared = account.Begin("a");
+        using var exempt = account.Begin("b");
+        Assert.True(shared.TryGrow(account.Limit) && exempt.TryGrow(account.Limit));
         var diskReads = 0;
         _node.Store.State!.IsOnDisk = true;
         _node.Store.State.OnDiskRead = () => diskReads++;
@@ -178,7 +178,7 @@ public sealed class ShardReadTests : IDisposable
         shared.Shrink(0);
         exempt.Shrink(0);
         _node.Run(5);
-        Assert.Equal((expected, 0L), (read.Status, lane.Used));
+        Assert.Equal((expected, 0L), (read.Status, account.Used));
     }
 
     [Fact]

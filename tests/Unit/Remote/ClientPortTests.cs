@@ -247,12 +247,12 @@ public sealed class ClientPortTests : IAsyncLifetime
     {
         using var raw = await CreateTenantAsync("a");
         FixBudget(100 * MaxValue);
-        var lane = Port.Memory.Input;
-        using var own = lane.Begin("a");
-        using var other = lane.Begin("b");
-        Assert.True(raw.Announce(MaxValue) && own.TryGrow(2 * lane.Limit));
+        var account = Port.Memory.Input;
+        using var own = account.Begin("a");
+        using var other = account.Begin("b");
+        Assert.True(raw.Announce(MaxValue) && own.TryGrow(2 * account.Limit));
         raw.Skip(61, isHeard: true);
-        Assert.False(other.GrowOrWait(2 * lane.Limit, static () => { }));
+        Assert.False(other.GrowOrWait(2 * account.Limit, static () => { }));
         Assert.False(raw.IsClosedByNode);
         raw.Skip(61, isHeard: true);
         Assert.True(raw.IsClosedByNode);

@@ -14,24 +14,24 @@ public sealed partial class RuleTableTests
         const int CallersOfWay = 16, ValueBytes = 1 << 20;
         var node = await Cluster.StartAsync(1, o => o.MemoryBytes = 96 << 20);
         var token = await Cluster.CreateTenantAsync(Shop);
-        var account = node.Node.Runtime.Memory.Requests;
+        var requestMemory = node.Node.Runtime.Memory.Requests;
         var value = new string('v', ValueBytes);
         var load = Row.Served.CheckAsync(async way =>
             (await Task.WhenAll(Enumerable.Range(0, CallersOfWay).Select(i => WriteAndReadAsync(node.Connect(way, Shop, token), $"{way}{i}"))))
             .FirstOrDefault(answer => answer != Caller.Ok, Caller.Ok));
-        MemoryLane[] lanes = [account.Input, account.Replies, account.Reads];
+        MemoryAccount[] accounts = [requestMemory.Input, requestMemory.Replies, requestMemory.Reads];
         var (peak, excess) = (0L, 0L);
         await NodeWaits.UntilAsync(() =>
         {
-            peak = Math.Max(peak, lanes.Sum(lane => lane.Used));
-            excess = Math.Max(excess, lanes.Max(lane => lane.Used - lane.Limit));
+            peak = Math.Max(peak, accounts.Sum(account => account.Used));
+            excess = Math.Max(excess, accounts.Max(account => account.Used - account.Limit));
             return load.IsCompleted;
         });
         await load;
         Assert.InRange(peak, ValueBytes, node.Node.Runtime.Memory.Limit);
-        // One request of a lane may exceed the limit, so that a request of any size can run alone.
+        // One request of an account may exceed the limit, so that a request of any size can run alone.
         Assert.InRange(excess, 0, 8 * ValueBytes);
-        await RuleCluster.RepeatAsync(() => Task.FromResult($"{account.Used} bytes"), until: "0 bytes");
+        await RuleCluster.RepeatAsync(() => Task.FromResult($"{requestMemory.Used} bytes"), until: "0 bytes");
 
         async Task<string> WriteAndReadAsync(Caller caller, string key) =>
             await AskPatientlyAsync(() => caller.PutAsync(key, value)) is not Caller.Ok and var refusal ? refusal
@@ -45,22 +45,22 @@ public sealed partial class RuleTableTests
         var tenant = await Cluster.Tenants.CreateAsync(Shop, new TenantSettings { Partitions = 16 });
         var keys = Enumerable.Range(0, 16).Select(i => $"k{i}").ToList();
         await Task.WhenAll(keys.Select(key => tenant.PutAsync(key, new string('v', 64 << 10)).AsTask()));
-        var lane = node.Node.Runtime.Memory.Requests.Replies;
-        using var own = lane.Begin(Shop);
-        Assert.True(own.TryGrow(2 * lane.Limit));
+        var account = node.Node.Runtime.Memory.Requests.Replies;
+        using var own = account.Begin(Shop);
+        Assert.True(own.TryGrow(2 * account.Limit));
         var reads = Task.WhenAll(Enumerable.Range(0, 32).Select(async _ =>
         {
             using var batch = tenant.CreateBatch();
             keys.ForEach(key => batch.Get(key));
             Assert.True((await tenant.BatchAsync(batch)).Succeeded);
         }));
-        await NodeWaits.UntilAsync(() => lane.IsContended);
+        await NodeWaits.UntilAsync(() => account.IsContended);
         // The reads check their deadlines once a second, which must not end them.
         var until = node.Node.Runtime.Now + 1_200_000_000;
         await NodeWaits.UntilAsync(() => node.Node.Runtime.Now > until);
         own.Shrink(0);
         await reads;
-        Assert.Equal(0, lane.Used);
+        Assert.Equal(0, account.Used);
     }
 
     /// <summary>Repeats a request that has waited too long for memory, as it can on a slow machine.</summary>

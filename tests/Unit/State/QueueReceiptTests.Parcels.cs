@@ -29,7 +29,7 @@ public sealed partial class QueueReceiptTests
             [Add("d", id: "x"), Exchange(Take(0), [], [Add("d", id: "x")]), Cancel("x"), Clear, AsVote(Post("d", id: "x")), AsVote(Cancel("y"))],
             command => Assert.True(Waits(command)));
         Assert.All([Post("d", id: "x"), Add("d"), Cancel("y"), Count], command => Vote(command, ResultStatus.Conflict));
-        Assert.True(QueuePeekCommand.HasReservations(_group.Run(Peek)));
+        Assert.True(QueuePeekCommand.HasReservedNumbers(_group.Run(Peek)));
         End(vote, TransactionEnding.Committed);
         Vote(Post("d", id: "x"), ResultStatus.ConditionFailed);
         Vote(Post("d", id: "x", mode: PostMode.Held), ResultStatus.ConditionFailed);

@@ -75,7 +75,7 @@ public sealed class QuotaCheckTests : IDisposable
     [InlineData(59, 7, 10, "Bytes 59")]
     [InlineData(60, 6, 10, "Keys 6")]
     [InlineData(60, 7, 9, "Elements 9")]
-    public void Only_a_reservation_that_fits_all_quotas_admits_the_writes_of_its_command(long bytes, long keys, long elements, string refusal)
+    public void Only_a_growth_that_fits_all_quotas_admits_the_writes_of_its_command(long bytes, long keys, long elements, string refusal)
     {
         var partition = Limited(bytes, keys, elements);
         Assert.Equal(refusal, RefusalOf(partition, Quota.Reserve(partition, keys: 2, bytes: 10, elements: 3)));

@@ -55,7 +55,7 @@ internal static class ElementApi
 
     /// <summary>Reads a page. Without the memory for a long page, the request drops the page, waits for the memory, and reads again.</summary>
     internal static async Task<ListedElements?> ReadAsync(
-        Tenant tenant, byte[] key, byte[] prefix, byte[]? after, int limit, MemoryLane.Reservation memory, CancellationToken cancellationToken)
+        Tenant tenant, byte[] key, byte[] prefix, byte[]? after, int limit, MemoryAccount.Allotment memory, CancellationToken cancellationToken)
     {
         var needed = 0L;
         while (true)

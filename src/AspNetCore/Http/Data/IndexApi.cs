@@ -44,7 +44,7 @@ internal static class IndexApi
     }
 
     private static Task<RangePage<KeyEntry>> LookUpAsync(
-        TenantClient client, ByteQuery query, MemoryLane.Reservation memory, CancellationToken cancellation)
+        TenantClient client, ByteQuery query, MemoryAccount.Allotment memory, CancellationToken cancellation)
     {
         var (prefix, index, values) = (RequireText(query, "prefix"), RequireText(query, "index"), ParseValues(query.BytesOf("equal")));
         var options = new ScanOptions

@@ -7,7 +7,7 @@ namespace RaftKv.AspNetCore.Http;
 
 /// <summary>Reads a page of an index in parts, because the length of the records is not known before. Long records make short parts.</summary>
 /// <remarks>Invariant: long records have their memory before they are read, and the number of parts is limited (<c>IndexApiTests</c>).</remarks>
-internal sealed class IndexLookup(TenantClient client, string prefix, string index, IReadOnlyList<string?> values, MemoryLane.Reservation memory)
+internal sealed class IndexLookup(TenantClient client, string prefix, string index, IReadOnlyList<string?> values, MemoryAccount.Allotment memory)
 {
     /// <summary>Maximum number of parts in a page. Entries without a record make empty parts.</summary>
     public const int MaxParts = 100;
@@ -42,7 +42,7 @@ internal sealed class IndexLookup(TenantClient client, string prefix, string ind
         {
             var part = options with { Limit = Math.Min(_partSize, options.Limit - _records.Count) };
             var room = new ResultRoom(memory, _bytes, part.Limit == 1 ? int.MaxValue : RangeApi.MaxListBytes);
-            var reserving = client.WithReservations(room.Reserve);
+            var reserving = client.WithResultMemory(room.Reserve);
             try
             {
                 return await client.SendPageAsync(

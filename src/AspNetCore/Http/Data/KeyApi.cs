@@ -83,7 +83,7 @@ internal static class KeyApi
         })).WithMetadata(new RouteDescription("deleteKey", "Deletes a key.") { Parameters = [KeyCondition.Match, KeyCondition.NoneMatch] });
     }
 
-    private static async Task ReadAsync(HttpContext context, Tenant tenant, MemoryLane.Reservation memory)
+    private static async Task ReadAsync(HttpContext context, Tenant tenant, MemoryAccount.Allotment memory)
     {
         _ = new ByteQuery(context);
         var key = ByteQuery.KeyOf(context);
@@ -130,7 +130,7 @@ internal static class KeyApi
 
     /// <summary>Reads a record. A request that waits for the memory of a long value does not hold the value meanwhile.</summary>
     internal static async Task<Entry?> ReadAsync(
-        Tenant tenant, ReadOnlyMemory<byte> key, MemoryLane.Reservation memory, CancellationToken cancellationToken)
+        Tenant tenant, ReadOnlyMemory<byte> key, MemoryAccount.Allotment memory, CancellationToken cancellationToken)
     {
         while (true)
         {
@@ -150,7 +150,7 @@ internal static class KeyApi
         }
     }
 
-    private static async Task PutAsync(HttpContext context, Tenant tenant, MemoryLane.Reservation memory)
+    private static async Task PutAsync(HttpContext context, Tenant tenant, MemoryAccount.Allotment memory)
     {
         var query = new ByteQuery(context);
         var (key, condition) = (ByteQuery.KeyOf(context), KeyCondition.Read(context));
@@ -218,7 +218,7 @@ internal static class KeyApi
     /// <summary>False for a short result, and for a length that is not known yet: see <see cref="KeyReads.TryGetAsync"/>.</summary>
     public static bool NeedsMemory(int bytes) => bytes > ApiResponse.MaxBody;
 
-    public static async ValueTask HoldAsync(MemoryLane.Reservation memory, long bytes, CancellationToken cancellationToken)
+    public static async ValueTask HoldAsync(MemoryAccount.Allotment memory, long bytes, CancellationToken cancellationToken)
     {
         if (bytes > ApiResponse.MaxBody && !await memory.TryResizeAsync(bytes, cancellationToken))
             throw new UnavailableException(UnavailableCause.Overloaded, "The node has no memory for this long value; nothing was changed.");

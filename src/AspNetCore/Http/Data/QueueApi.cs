@@ -98,7 +98,7 @@ internal static class QueueApi
         return query.IsTrue(Dead.Name) ? queue.DeadLetters : queue;
     }
 
-    private static async Task WriteValueAsync(HttpContext context, Tenant tenant, MemoryLane.Reservation memory)
+    private static async Task WriteValueAsync(HttpContext context, Tenant tenant, MemoryAccount.Allotment memory)
     {
         var query = new ByteQuery(context);
         var queue = Open(context, tenant, query);

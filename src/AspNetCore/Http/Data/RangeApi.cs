@@ -59,7 +59,7 @@ internal static class RangeApi
 
     /// <summary>Reads a page. Without the memory for its values, the request drops them, waits for the memory, and reads again.</summary>
     internal static async Task<RangePage<KeyEntry>> ReadAsync(
-        Tenant tenant, KeyRange range, ScanOptions options, MemoryLane.Reservation memory, CancellationToken cancellationToken)
+        Tenant tenant, KeyRange range, ScanOptions options, MemoryAccount.Allotment memory, CancellationToken cancellationToken)
     {
         while (true)
         {
@@ -133,7 +133,7 @@ internal static class RangeApi
 
     /// <summary>Writes a <see cref="KeyList"/> in pieces.</summary>
     internal static async Task<(int Status, byte[] Body)> WriteValuesAsync(
-        HttpContext context, RangePage<KeyEntry> page, MemoryLane.Reservation memory)
+        HttpContext context, RangePage<KeyEntry> page, MemoryAccount.Allotment memory)
     {
         SlowClientGuard.Begin(context, memory);
         context.Response.Headers.CacheControl = "no-store";

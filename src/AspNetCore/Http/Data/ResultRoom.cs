@@ -3,10 +3,10 @@ using RaftKv.Engine.Budgets;
 namespace RaftKv.AspNetCore.Http;
 
 /// <summary>Reserves memory for the results of consecutive reads, before they are delivered. An instance serves one attempt.</summary>
-/// <param name="memory">The request's reservation.</param>
+/// <param name="memory">The request's allotment.</param>
 /// <param name="keptBytes">Length of the results that the request has already.</param>
 /// <param name="maxResultBytes">Length above which a result is refused.</param>
-internal sealed class ResultRoom(MemoryLane.Reservation memory, long keptBytes = 0, int maxResultBytes = int.MaxValue)
+internal sealed class ResultRoom(MemoryAccount.Allotment memory, long keptBytes = 0, int maxResultBytes = int.MaxValue)
 {
     private long _total = keptBytes;
 

@@ -19,7 +19,7 @@ internal static class TransactionApi
     /// <summary>One value of full size in Base64.</summary>
     private const int MaxBody = 24 << 20;
 
-    /// <summary>A body up to this length needs no reservation.</summary>
+    /// <summary>A body up to this length needs no allotment.</summary>
     private const int ShortBody = 8 << 10;
 
     /// <summary>The first limit for the result of a batch with writes, and its part for each operation, bytes.</summary>
@@ -80,7 +80,7 @@ internal static class TransactionApi
 
     /// <summary>Executes a transaction. It waits for the memory of its values, and has no effect until then.</summary>
     internal static async Task<TransactionResult> ExecuteAsync(
-        Tenant tenant, TenantBatch batch, TenantBatch otherwise, MemoryLane.Reservation memory, CancellationToken cancellationToken)
+        Tenant tenant, TenantBatch batch, TenantBatch otherwise, MemoryAccount.Allotment memory, CancellationToken cancellationToken)
     {
         var limit = Math.Max(FirstResultLimit, ResultOfOperation * Math.Max(batch.Count, otherwise.Count));
         while (true)
@@ -99,7 +99,7 @@ internal static class TransactionApi
         }
     }
 
-    private static async ValueTask ResizeAsync(MemoryLane.Reservation memory, long bytes, CancellationToken cancellationToken)
+    private static async ValueTask ResizeAsync(MemoryAccount.Allotment memory, long bytes, CancellationToken cancellationToken)
     {
         if (!await memory.TryResizeAsync(bytes, cancellationToken))
             throw new UnavailableException(UnavailableCause.Overloaded, "The node has no memory for this long request; nothing was changed.");

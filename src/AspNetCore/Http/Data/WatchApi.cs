@@ -71,10 +71,10 @@ internal static class WatchApi
             ],
         });
 
-    /// <summary>Watches keys. Long changes are read only when the reservation has the memory for them.</summary>
+    /// <summary>Watches keys. Long changes are read only when the allotment has the memory for them.</summary>
     /// <exception cref="UnavailableException">During the enumeration: that memory was not available in time.</exception>
     internal static IAsyncEnumerable<ChangeBatch> WatchAsync(
-        Tenant tenant, string prefix, WatchOptions options, MemoryLane.Reservation memory, CancellationToken cancellation) =>
+        Tenant tenant, string prefix, WatchOptions options, MemoryAccount.Allotment memory, CancellationToken cancellation) =>
         tenant.Client.WatchAsync(StrictText.Encode(prefix, nameof(prefix)), options,
             (bytes, stopped) => ResizeAsync(memory, RequestMemory.ReplyCopies * bytes, stopped), cancellation);
 
@@ -83,7 +83,7 @@ internal static class WatchApi
     /// The changes; and true if they begin anew, because the tenant does not know the position of an EventSource.
     /// </returns>
     private static async Task<(ChangeFeed Feed, bool IsLost)> BeginAsync(
-        HttpContext context, Tenant tenant, MemoryLane.Reservation memory, CancellationToken ending)
+        HttpContext context, Tenant tenant, MemoryAccount.Allotment memory, CancellationToken ending)
     {
         var query = context.Request.Query;
         if (query.Keys.FirstOrDefault(k => k is not ("key" or "prefix" or "from")) is { } unknown)
@@ -105,7 +105,7 @@ internal static class WatchApi
     }
 
     private static async Task<ChangeFeed> BeginAsync(
-        HttpContext context, Tenant tenant, MemoryLane.Reservation memory, string? from, CancellationToken ending)
+        HttpContext context, Tenant tenant, MemoryAccount.Allotment memory, string? from, CancellationToken ending)
     {
         var feed = Watch(context, tenant, memory, from, ending);
         try
@@ -120,7 +120,7 @@ internal static class WatchApi
         }
     }
 
-    private static ChangeFeed Watch(HttpContext context, Tenant tenant, MemoryLane.Reservation memory, string? from, CancellationToken ending)
+    private static ChangeFeed Watch(HttpContext context, Tenant tenant, MemoryAccount.Allotment memory, string? from, CancellationToken ending)
     {
         var query = context.Request.Query;
         var isKey = query.ContainsKey("key");
@@ -129,7 +129,7 @@ internal static class WatchApi
     }
 
     private static async Task SendAsync(
-        HttpContext context, Tenant tenant, MemoryLane.Reservation memory, ChangeFeed changes, bool isLost, CancellationToken ending)
+        HttpContext context, Tenant tenant, MemoryAccount.Allotment memory, ChangeFeed changes, bool isLost, CancellationToken ending)
     {
         if (context.Features.Get<IHttpMinResponseDataRateFeature>() is { } rate)
             rate.MinDataRate = JsonPieces.Slowest;
@@ -212,7 +212,7 @@ internal static class WatchApi
         await EventStream.FlushAsync(context, text);
     }
 
-    private static async ValueTask ResizeAsync(MemoryLane.Reservation memory, long bytes, CancellationToken ending)
+    private static async ValueTask ResizeAsync(MemoryAccount.Allotment memory, long bytes, CancellationToken ending)
     {
         // A client without its batch reconnects with the last id.
         if (!await memory.TryResizeAsync(bytes, ending))

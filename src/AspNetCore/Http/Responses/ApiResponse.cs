@@ -9,7 +9,7 @@ namespace RaftKv.AspNetCore.Http;
 /// <summary>Reads request bodies and writes responses of the API: JSON, or a status with one sentence about the error.</summary>
 internal static class ApiResponse
 {
-    /// <summary>Maximum body of most requests, bytes. Longer bodies need a reservation.</summary>
+    /// <summary>Maximum body of most requests, bytes. Longer bodies need an allotment.</summary>
     public const int MaxBody = 64 << 10;
 
     /// <summary>Time for work that depends on other nodes, such as emptying a group.</summary>
@@ -51,7 +51,7 @@ internal static class ApiResponse
     /// </param>
     /// <exception cref="BadHttpRequestException">The body is longer.</exception>
     public static async Task<bool> TryReadAsync(
-        HttpContext context, PooledBuffer body, int maxBytes, MemoryLane.Reservation? memory, Func<long, ValueTask>? grow)
+        HttpContext context, PooledBuffer body, int maxBytes, MemoryAccount.Allotment? memory, Func<long, ValueTask>? grow)
     {
         if (!HasBody(context))
             return false;
@@ -89,7 +89,7 @@ internal static class ApiResponse
             || context.Features.Get<IHttpRequestBodyDetectionFeature>() is { CanHaveBody: true };
 
     /// <summary>Aborts a request that stalls while others wait. Kestrel's minimum rate is an average, which allows a pause of hours.</summary>
-    private static async Task<int> ReadReservedAsync(HttpContext context, Memory<byte> into, MemoryLane.Reservation memory)
+    private static async Task<int> ReadReservedAsync(HttpContext context, Memory<byte> into, MemoryAccount.Allotment memory)
     {
         SlowClientGuard.Begin(context, memory);
         var read = ReadAsync(context, into).AsTask();

@@ -3,12 +3,12 @@ using RaftKv.Engine.Budgets;
 namespace RaftKv.AspNetCore.Http;
 
 /// <summary>Charges the waits for an HTTP client to the memory of its request, and aborts the request when its time is used up.</summary>
-internal sealed class SlowClientGuard(TimeProvider clock, params MemoryLane.Reservation[] held)
+internal sealed class SlowClientGuard(TimeProvider clock, params MemoryAccount.Allotment[] held)
 {
     private static readonly TimeSpan CheckInterval = TimeSpan.FromMilliseconds(500);
 
     /// <summary>Names the memory that the request holds from now on.</summary>
-    public static void Begin(HttpContext context, params MemoryLane.Reservation[] held) =>
+    public static void Begin(HttpContext context, params MemoryAccount.Allotment[] held) =>
         context.Features.Set(new SlowClientGuard(TimeProvider.System, held));
 
     /// <summary>Waits until a piece of the body is received, or a piece of the response is sent.</summary>

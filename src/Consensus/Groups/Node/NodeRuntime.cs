@@ -104,8 +104,8 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
         Memory.Track("log", MemoryPart.Log, () => log.MemoryBytes);
         Memory.Track("peers", MemoryPart.Requests, CountBytesForPeers);
         Memory.Track("pools", MemoryPart.Pools, static () => PooledArrays.KeptBytes);
-        var clockKeeper = new ClockKeeper(clocks, _wallClocks.Memory);
-        _host = new ShardHost(this, configuration.Self, writer, driver, clockKeeper, logger) { Instruments = instruments };
+        var clockSaver = new ClockSaver(clocks, _wallClocks.Memory);
+        _host = new ShardHost(this, configuration.Self, writer, driver, clockSaver, logger) { Instruments = instruments };
         _replicas = new ReplicaSet(configuration, groups, _shards, stores, log);
         for (var i = 0; i < _shards.Length; i++)
         {

@@ -11,7 +11,7 @@ using RaftKv.Engine.Wal.Write;
 namespace RaftKv.Consensus.Groups.Node;
 
 /// <summary>Gives the shards of a node access to its log, to background threads and to each other, and passes their events on. Thread-safe.</summary>
-internal sealed class ShardHost(NodeRuntime runtime, ulong self, WalWriter writer, INodeDriver driver, ClockKeeper clockKeeper, ILogger logger)
+internal sealed class ShardHost(NodeRuntime runtime, ulong self, WalWriter writer, INodeDriver driver, ClockSaver clockSaver, ILogger logger)
     : IShardHost
 {
     private const int MaxLeaderChanges = 10_000;
@@ -58,7 +58,7 @@ internal sealed class ShardHost(NodeRuntime runtime, ulong self, WalWriter write
 
     public void OnGroupsRead(ulong peer, ulong version) => _groupsRead.AddOrUpdate(peer, version, (_, before) => Math.Max(before, version));
 
-    public void OnClocksCompared() => clockKeeper.SaveIfChanged(this, runtime.Views);
+    public void OnClocksCompared() => clockSaver.SaveIfChanged(this, runtime.Views);
 
     public void OnClocksSet()
     {

@@ -27,7 +27,7 @@ internal sealed class Proposals(
     InheritedEntries inherited, Predicate<ReadOnlySpan<byte>> hasRoomForRuns)
 {
     private readonly uint _group = machine.State.Group;
-    private readonly MemoryCeilingKeeper _ceiling = new(core, machine, context.Configuration.Memory.Budget);
+    private readonly MemoryCeilingProposer _ceiling = new(core, machine, context.Configuration.Memory.Budget);
     private readonly ProposalSpans _spans = new(machine.State.Group, context.Configuration.Self, number => context.Members.NameOf(number));
 
     // Proposals that are not applied yet, in log order.

@@ -77,7 +77,7 @@ internal sealed class Replica : IReplicaAccess
         PeerRequests = new PeerRequests(this, HeldWrites, context);
         _appendGate = new AppendGate(this, context);
         Backlog = new BacklogOrder(this, context);
-        Results = new ResultKeeper(this, context);
+        Results = new ResultExpiry(this, context);
         _applier = new EntryApplier(this, context);
         _snapshotSender = new SnapshotSender(this, context);
         _snapshotReceiver = new SnapshotReceiver(this, context);
@@ -87,8 +87,8 @@ internal sealed class Replica : IReplicaAccess
         _stateComparer = new StateComparer(this);
         _replicaChanges = new ReplicaChanges(this, context);
         _leaderSearch = new LeaderSearch(this, context);
-        Transactions = new TransactionKeeper(this, context);
-        Cuts = new CutKeeper(this, context);
+        Transactions = new TransactionMonitor(this, context);
+        Cuts = new CutMonitor(this, context);
         _schedule = Schedule;
         _recoveredTerm = core.TermOf(core.LastIndex);
     }
@@ -130,14 +130,14 @@ internal sealed class Replica : IReplicaAccess
     public RequestOrigins Origins { get; }
 
     /// <summary>Recovery of transactions, and requests that wait for one.</summary>
-    public TransactionKeeper Transactions { get; }
+    public TransactionMonitor Transactions { get; }
 
     /// <summary>Cuts that this replica has open.</summary>
-    public CutKeeper Cuts { get; }
+    public CutMonitor Cuts { get; }
 
     public BacklogOrder Backlog { get; }
 
-    public ResultKeeper Results { get; }
+    public ResultExpiry Results { get; }
 
     public NodeConfiguration Configuration => _context.Configuration;
 

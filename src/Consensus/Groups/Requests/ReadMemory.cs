@@ -11,8 +11,8 @@ internal sealed class ReadMemory(ShardContext context, Action<Operation> onGrant
 
     public bool HasWaiting => _waiting.Count > 0;
 
-    /// <summary>Returns an empty reservation of the query's tenant.</summary>
-    public MemoryLane.Reservation Begin(Operation query) => context.Configuration.Memory.Budget.Requests.Reads.Begin(TenantOf(query));
+    /// <summary>Returns an empty allotment of the query's tenant.</summary>
+    public MemoryAccount.Allotment Begin(Operation query) => context.Configuration.Memory.Budget.Requests.Reads.Begin(TenantOf(query));
 
     /// <summary>Returns false if the query waits here. It then has no result, and runs again after the grant.</summary>
     public bool ReserveOrWait(Operation query, long bytes)

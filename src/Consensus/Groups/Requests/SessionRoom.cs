@@ -8,31 +8,31 @@ namespace RaftKv.Consensus.Groups.Requests;
 /// Used by the shard's thread only.
 /// </summary>
 /// <remarks>
-/// Invariant: a write waits only while another one has a reservation, whose end admits it (OperationChainTests).
+/// Invariant: a write waits only while another one holds room, and is admitted when that one ends (OperationChainTests).
 /// </remarks>
 internal sealed class SessionRoom
 {
     private const int ShortBytes = 4096;
     private const long Half = SessionLimits.MaxRetainedBytes / 2;
 
-    private readonly Lane _short = new();
-    private readonly Lane _long = new();
+    private readonly Part _short = new();
+    private readonly Part _long = new();
 
     /// <summary>Reserves the limit of a write. False if there is no room, or other writes wait for it.</summary>
-    public bool TryReserve(Operation write) => write.Place.MaxResultBytes == 0 || (LaneOf(write) is { Waiting.Count: 0 } lane && lane.TryAdd(write));
+    public bool TryReserve(Operation write) => write.Place.MaxResultBytes == 0 || (PartOf(write) is { Waiting.Count: 0 } part && part.TryAdd(write));
 
     /// <summary>Makes a write wait for <see cref="AdmitAfter"/>.</summary>
-    public void Enqueue(Operation write) => LaneOf(write).Waiting.Enqueue(write);
+    public void Enqueue(Operation write) => PartOf(write).Waiting.Enqueue(write);
 
-    public void Release(Operation write) => LaneOf(write).Bytes -= write.Place.MaxResultBytes;
+    public void Release(Operation write) => PartOf(write).Bytes -= write.Place.MaxResultBytes;
 
     /// <summary>Reserves the room that a released write has left for the next waiting one, and returns that; null if none fits.</summary>
     public Operation? AdmitAfter(Operation released) =>
-        LaneOf(released) is var lane && lane.Waiting.TryPeek(out var next) && lane.TryAdd(next) ? lane.Waiting.Dequeue() : null;
+        PartOf(released) is var part && part.Waiting.TryPeek(out var next) && part.TryAdd(next) ? part.Waiting.Dequeue() : null;
 
-    private Lane LaneOf(Operation write) => write.Place.MaxResultBytes <= ShortBytes ? _short : _long;
+    private Part PartOf(Operation write) => write.Place.MaxResultBytes <= ShortBytes ? _short : _long;
 
-    private sealed class Lane
+    private sealed class Part
     {
         public long Bytes { get; set; }
 

@@ -51,12 +51,12 @@ internal sealed partial class Shard : IWalCompletion
     private readonly IClock _clock;
     private readonly ILogger _logger;
     private readonly LogQueue _log;
-    private readonly SpaceKeeper _space;
+    private readonly SpaceMonitor _space;
     private readonly StoreReadWatch _storeReads;
     private readonly StallWatch _stalls;
-    private readonly MemoryKeeper _memory;
+    private readonly MemoryMonitor _memory;
     private readonly MemoryAdmission _admission;
-    private readonly ClaimKeeper _claims;
+    private readonly ClaimRenewer _claims;
     private readonly FrameDispatch _frames;
     private readonly PeerConnections _peers;
     private readonly DelayedOperations _delayed = new();
@@ -90,7 +90,7 @@ internal sealed partial class Shard : IWalCompletion
         var health = new DiskHealth(refuses => host.OnLogRefuses(number, refuses), OnMayLeadChanged);
         var schedule = new CheckpointSchedule(configuration.CheckpointBytes, configuration.MinCheckpointCost);
         Checkpoints = new Checkpointer(replicas, time, store, schedule, logger);
-        _space = new SpaceKeeper(replicas, time, health, Checkpoints, store, host, logger);
+        _space = new SpaceMonitor(replicas, time, health, Checkpoints, store, host, logger);
         Context = new ReplicaContext
         {
             Configuration = configuration,
@@ -132,10 +132,10 @@ internal sealed partial class Shard : IWalCompletion
         Remotes = new RemoteGroups(Context);
         Balancer = new LeaderBalancer(Context);
         Clocks = new ClockExchange(number, Context);
-        _memory = new MemoryKeeper(number, Context, store, Clocks, logger);
+        _memory = new MemoryMonitor(number, Context, store, Clocks, logger);
         configuration.Memory.MeasureAll += () => inbox.Post(_memory.MeasureSoon);
         _admission = new MemoryAdmission(Context);
-        _claims = new ClaimKeeper(Context, PassToGroup);
+        _claims = new ClaimRenewer(Context, PassToGroup);
         Idle = new IdleNotifier(replicas, Context.Queue, Remotes);
         _log = new LogQueue(Context, this, logger);
         _frames = new FrameDispatch(Context, Remotes, Clocks);

@@ -44,7 +44,7 @@ internal sealed class KeyReservations(uint group, StateMachine machine, RaftCore
 
     /// <summary>Takes over a request that the state machine has answered with Ok.</summary>
     /// <param name="memory">An empty account of the tenant. A reservation gets only spare memory.</param>
-    public void Serve(Operation request, MemoryLane.Reservation memory)
+    public void Serve(Operation request, MemoryAccount.Allotment memory)
     {
         var partition = CommandEnvelope.Partition(request.Command.Span);
         var body = request.Command.Span[CommandEnvelope.Size..];

@@ -14,9 +14,9 @@ internal sealed class Reservation
     private const int OwnBytes = 512, IntervalBytes = 80;
 
     private readonly long _duration;
-    private readonly MemoryLane.Reservation _memory;
+    private readonly MemoryAccount.Allotment _memory;
 
-    public Reservation(Operation request, ReserveKeysCommand command, MemoryLane.Reservation memory, long now)
+    public Reservation(Operation request, ReserveKeysCommand command, MemoryAccount.Allotment memory, long now)
     {
         (Request, Id, Reads, Writes) = (request, command.Id, command.Reads, command.Writes);
         (BeganAt, _duration) = (now - (command.Age * 1_000_000L), command.Duration * 1_000_000L);

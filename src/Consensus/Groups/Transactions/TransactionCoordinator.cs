@@ -66,7 +66,7 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     private bool _hasCheckedTenant;
 
     // The memory for the results of an embedded read, and the size that it has lacked. The ports reserve for their own requests.
-    private MemoryLane.Reservation? _resultMemory;
+    private MemoryAccount.Allotment? _resultMemory;
     private long _lackedMemory;
 
     // Length of the result of each group, after one has exceeded its limit.

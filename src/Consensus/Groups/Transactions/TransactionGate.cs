@@ -321,7 +321,7 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
     /// <summary>A request has stopped waiting without being proposed.</summary>
     public void OnWaitAbandoned() => ShouldRetryWaiting = true;
 
-    /// <summary>Forgets the reservations of the waiting requests, before all of them are checked again in their order.</summary>
+    /// <summary>Forgets the places of the waiting requests, before all of them are checked again in their order.</summary>
     public void ResetWaiting()
     {
         ShouldRetryWaiting = false;

@@ -14,7 +14,7 @@ namespace RaftKv.Consensus.Groups.Transactions;
 /// not answer. The group's leader starts it again.
 /// Invariant: the first outcome in the home's log is final. The other groups learn "committed" only after the home has
 /// committed (TransactionProperties).
-/// Invariant: no group forgets a commit that another one still needs, because the home can be given up (TransactionKeeperTests).
+/// Invariant: no group forgets a commit that another one still needs, because the home can be given up (TransactionMonitorTests).
 /// Invariant: a group that holds a transaction never assumes its outcome (CommitProtocolTests, simulation).
 /// </remarks>
 internal sealed class TransactionRecovery : Operation

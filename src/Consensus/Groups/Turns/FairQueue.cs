@@ -111,7 +111,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         {
             foreach (var flow in _waiting)
             {
-                if (flow.Share.Line.Contains((flow, Lane.Writes)))
+                if (flow.Share.Line.Contains((flow, WaitKind.Writes)))
                     continue;
                 if (flow.Waiting.Peek() is not { Kind: OperationKind.Write } write)
                     return true;
@@ -231,7 +231,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         // A read that has its records from the disk has begun already.
         if (!IsShared || !IsExpectedLong(flow, kind) || read.Fetched is not null)
             return HasShareLeft(flow);
-        awaitsDebt = !Debts.TryBegin(flow, Lane.Reads, flow.Share.Times.Expect(kind));
+        awaitsDebt = !Debts.TryBegin(flow, WaitKind.Reads, flow.Share.Times.Expect(kind));
         return !awaitsDebt;
     }
 
@@ -240,7 +240,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
     {
         var flow = FindForRequest(read.Group, read.Route.Partition, read.Command.Span);
         return !IsShared || read.HasRunInSlices || !CanAwaitDebt(flow, CommandEnvelope.Kind(read.Command.Span))
-            || Debts.TryBegin(flow, Lane.SlicedReads, configuration.LongCommandTime);
+            || Debts.TryBegin(flow, WaitKind.SlicedReads, configuration.LongCommandTime);
     }
 
     /// <summary>A caller's thread has read a key of a partition without the shard.</summary>
@@ -413,7 +413,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
             return false;
         cost = CostOf(flow, command);
         if (!HasRoom(flow, command, cost)
-            || (isLong && !flow.HasPassedDebts && !Debts.TryBegin(flow, Lane.Writes, flow.Share.Times.Expect(kind))))
+            || (isLong && !flow.HasPassedDebts && !Debts.TryBegin(flow, WaitKind.Writes, flow.Share.Times.Expect(kind))))
             return false;
         // A write passes one line after the other. It might never be the first of both in the same round.
         var size = SizeOf(flow, command, cost);

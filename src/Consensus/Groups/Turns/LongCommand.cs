@@ -23,8 +23,8 @@ internal sealed class LongCommand : IDisposable
 
     public PooledBuffer Result { get; } = new();
 
-    /// <summary>The reservation of a query, which ends with the command; null for an entry.</summary>
-    public MemoryLane.Reservation? Memory { get; set; }
+    /// <summary>The allotment of a query, which ends with the command; null for an entry.</summary>
+    public MemoryAccount.Allotment? Memory { get; set; }
 
     /// <summary>False for a query.</summary>
     public required bool IsEntry { get; init; }

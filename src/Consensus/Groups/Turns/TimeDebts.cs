@@ -54,17 +54,17 @@ internal sealed class TimeDebts(ShardTime time, ActiveTenants active)
 
     /// <summary>True if a long command may begin. Otherwise its partition gets a place in the tenant's line.</summary>
     /// <param name="expected">Its likely nanoseconds. They count like a debt until it ends; a lost command thus blocks nothing for long.</param>
-    public bool TryBegin(PartitionFlow flow, Lane lane, long expected)
+    public bool TryBegin(PartitionFlow flow, WaitKind kind, long expected)
     {
         var share = flow.Share;
-        var place = share.Line.IndexOf((flow, lane));
+        var place = share.Line.IndexOf((flow, kind));
         AddDebtor(share);
         if (share.Line.Count == 0)
             share.LineMovedAt = time.Now;
         // Entries are applied between the call and the reads of a turn, and may have left a new debt.
         if ((place == 0 && share.IsFirstCalled) || (share is { Debt: <= 0, Reserved: 0 } && (place == 0 || share.Line.Count == 0)))
         {
-            share.Line.Remove((flow, lane));
+            share.Line.Remove((flow, kind));
             share.IsFirstCalled = false;
             share.Reserved = expected;
             return true;
@@ -73,7 +73,7 @@ internal sealed class TimeDebts(ShardTime time, ActiveTenants active)
         if (place < 0)
         {
             Sometimes.Reached(Sometimes.TenantPaysDebt);
-            share.Line.Add((flow, lane));
+            share.Line.Add((flow, kind));
             NextDeadline = time.Now;
         }
 
@@ -131,7 +131,7 @@ internal sealed class TimeDebts(ShardTime time, ActiveTenants active)
             share.Line.RemoveAt(0);
         share.IsFirstCalled = share.Line.Count > 0;
         share.LineMovedAt = time.Now;
-        HasCalledReads |= share.Line is [{ Lane: not Lane.Writes }, ..];
+        HasCalledReads |= share.Line is [{ Kind: not WaitKind.Writes }, ..];
     }
 
     private void AddDebtor(TenantShare share)

@@ -8,7 +8,7 @@ namespace RaftKv.Consensus.Raft;
 internal sealed class UncommittedLimit(RaftOptions options)
 {
     /// <summary>Time in nanoseconds for which space is reserved for a refused proposal. Clients retry sooner.</summary>
-    private const long ReservationTime = 100_000_000;
+    private const long PriorityTime = 100_000_000;
 
     private long _uncommitted;
     private long _refusedBytes;
@@ -21,7 +21,7 @@ internal sealed class UncommittedLimit(RaftOptions options)
         if (_uncommitted > 0 && _uncommitted + bytes + reserved > options.MaxUncommittedBytes)
         {
             if (reserved == 0)
-                (_refusedBytes, _refusedUntil) = (bytes, now + ReservationTime);
+                (_refusedBytes, _refusedUntil) = (bytes, now + PriorityTime);
             return false;
         }
 

@@ -11,7 +11,7 @@ namespace RaftKv.Consensus.Transport.Liveness;
 /// <summary>
 /// A second, silent connection to a peer. When this node's process is killed, it ends at once. The connection that
 /// carries frames can end much later, because the kernel first releases the memory of the process
-/// (<see cref="SocketKeeper"/>). The peer requests it with a random number, which identifies the connection to close.
+/// (<see cref="SocketHolder"/>). The peer requests it with a random number, which identifies the connection to close.
 /// So no other process can report the end of a node.
 /// Invariant: only a connection that a process has opened itself reports its end, and once per process
 /// (LivenessConnectionTests).

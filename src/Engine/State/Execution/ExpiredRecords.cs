@@ -7,7 +7,7 @@ namespace RaftKv.Engine.State.Execution;
 /// <summary>
 /// Removes expired records in the order of their expiry. Records that a transaction holds stay until it ends, and do not delay the others.
 /// Invariant: a record that a transaction holds does not expire before the transaction has ended, and delays no other
-/// expiry (<c>TransactionKeeperTests</c>, <c>LockTransactionTests</c>).
+/// expiry (<c>TransactionMonitorTests</c>, <c>LockTransactionTests</c>).
 /// Invariant: a lock does not end in a group that is still receiving its partition, where no owner can renew it
 /// (<c>LeasedKeyTests</c>).
 /// </summary>

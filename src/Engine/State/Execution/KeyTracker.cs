@@ -71,13 +71,13 @@ internal sealed class KeyTracker(KeyHolds holds)
     }
 
     /// <summary>Records the number and the id of a new message. Returns false if the vote has too many queues.</summary>
-    public bool TryReserve(uint partition, ReadOnlySpan<byte> keys, ReadOnlySpan<byte> id, QueueReservation reserved)
+    public bool TryReserve(uint partition, ReadOnlySpan<byte> keys, ReadOnlySpan<byte> id, QueueNumbers reserved)
     {
         NoteQueue(partition, keys);
         var queue = new UsedQueue(partition, keys.ToArray());
         if (!_queues.TryGetValue((partition, queue.Hash), out var noted))
             return false;
-        _queues[(partition, queue.Hash)] = queue with { Reserved = QueueReservation.Merge(noted.Reserved, reserved) };
+        _queues[(partition, queue.Hash)] = queue with { Reserved = QueueNumbers.Merge(noted.Reserved, reserved) };
         if (!id.IsEmpty)
             NoteHash(UsedQueue.HashOfId(queue.Hash, id), isExclusive: true);
         return true;
@@ -92,7 +92,7 @@ internal sealed class KeyTracker(KeyHolds holds)
         NoteHash(UsedQueue.AdditionsOf(hash), isExclusive: false);
     }
 
-    public QueueReservation? FindReserved(uint partition, ulong queue) => _queues.TryGetValue((partition, queue), out var own) ? own.Reserved : null;
+    public QueueNumbers? FindReserved(uint partition, ulong queue) => _queues.TryGetValue((partition, queue), out var own) ? own.Reserved : null;
 
     public UsedQueue[] Queues() => [.. _queues.Values];
 

@@ -58,12 +58,12 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         bool IsAdded)> _changes = [];
 
     // By UsedQueue.Completions: the entries that have prepared transactions with it.
-    private readonly Dictionary<ulong, List<(ulong Index, QueueReservation? Reserved)>> _queueUses = [];
+    private readonly Dictionary<ulong, List<(ulong Index, QueueNumbers? Reserved)>> _queueUses = [];
 
     // Elements that the present commit has written, by partition.
     private readonly SortedList<uint, (long Count, long Bytes)> _writtenElements = [];
 
-    // The new messages of the present commit, by the hash of each queue with a reservation.
+    // The new messages of the present commit, by the hash of each queue with reserved numbers.
     private readonly Dictionary<(uint Partition, ulong Hash), List<byte[]>> _parcels = [];
     private readonly PooledBuffer _key = new();
     private readonly PooledBuffer _value = new();
@@ -249,12 +249,12 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
         _queueUses.TryGetValue(UsedQueue.CompletionsOf(queue), out var uses) && uses.Exists(use => use.Reserved is not null && use.Index <= index);
 
     /// <summary>Returns the numbers that votes have reserved in a queue of the selected partition. The present vote counts too.</summary>
-    public QueueReservation? FindReserved(ReadOnlySpan<byte> due)
+    public QueueNumbers? FindReserved(ReadOnlySpan<byte> due)
     {
         var hash = HeldKey.HashOf(context.PartitionNumber, due);
         var all = context.MayWrite && context.Staged.IsActive ? context.Tracker.FindReserved(context.PartitionNumber, hash) : null;
         foreach (var (_, reserved) in CollectionsMarshal.AsSpan(_queueUses.GetValueOrDefault(UsedQueue.CompletionsOf(hash))))
-            all = QueueReservation.Merge(all, reserved);
+            all = QueueNumbers.Merge(all, reserved);
         return all;
     }
 
@@ -433,7 +433,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
 
     private void EndUseOf(UsedQueue queue)
     {
-        // An aborted reservation has one empty parcel.
+        // An aborted addition has one empty parcel.
         if (_parcels.Remove((queue.Partition, queue.Hash), out var parcels))
         {
             foreach (var parcel in parcels.DefaultIfEmpty([]))

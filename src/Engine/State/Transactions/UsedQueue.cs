@@ -18,7 +18,7 @@ internal sealed record UsedQueue(uint Partition, byte[] Keys)
     public static ReadOnlySpan<byte> ParcelPrefix => "\0new-message:"u8;
 
     /// <summary>The numbers of the messages that the transaction adds without holding the queue.</summary>
-    public QueueReservation? Reserved { get; init; }
+    public QueueNumbers? Reserved { get; init; }
 
     /// <summary>Hash of the first key, which holds the messages.</summary>
     public ulong Hash { get; } = new ByteReader(Keys).TryReadBytes(out var first) ? HeldKey.HashOf(Partition, first) : 0;
@@ -34,7 +34,7 @@ internal sealed record UsedQueue(uint Partition, byte[] Keys)
     /// <summary>True for the key that a transaction writes in order to complete a message.</summary>
     public static bool IsReceipt(ReadOnlySpan<byte> key) => key.Length > NumberDigits && key[..^NumberDigits].EndsWith(":due:done:"u8);
 
-    /// <summary>Returns the hash that votes with a reservation share, from that of a key of the queue. No vote can hold the key meanwhile.</summary>
+    /// <summary>Returns the hash that votes with new messages share, from that of a key of the queue. No vote can hold the key meanwhile.</summary>
     public static ulong AdditionsOf(ulong key) => key ^ 0x5555_5555_5555_5555;
 
     /// <summary>Returns the hash that a vote holds for the caller's id of its new message. Persisted, like <see cref="AdditionsOf"/>.</summary>
@@ -57,7 +57,7 @@ internal sealed record UsedQueue(uint Partition, byte[] Keys)
         _ = fields.TryReadBytes(out _) && fields.TryReadBytes(out _) && fields.TryReadBytes(out _);
         var keys = encoded[..^fields.Rest.Length];
         return fields.TryReadBytes(out var last) && fields.AtEnd
-            ? new(partition, keys.ToArray()) { Reserved = QueueReservation.Read(last) } : new(partition, encoded.ToArray());
+            ? new(partition, keys.ToArray()) { Reserved = QueueNumbers.Read(last) } : new(partition, encoded.ToArray());
     }
 
     /// <summary>True if the commit adds messages, and so changes a key in the range that the vote has not staged.</summary>
@@ -72,7 +72,7 @@ internal sealed record UsedQueue(uint Partition, byte[] Keys)
         return false;
     }
 
-    /// <summary>Returns three or six keys, or three keys and a reservation.</summary>
+    /// <summary>Returns three or six keys, or three keys and the reserved numbers.</summary>
     public byte[] Encode()
     {
         using var encoded = new PooledBuffer();

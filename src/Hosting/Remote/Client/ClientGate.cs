@@ -15,11 +15,11 @@ internal sealed class ClientGate
         return new Scope(this);
     }
 
-    /// <summary>Ends a request, and removes it from its list, its lane and its connection.</summary>
+    /// <summary>Ends a request, and removes it from its list, its queue and its connection.</summary>
     public void End(RemoteRequest request, OperationStatus status, Refusal? reason)
     {
         request.Withdraw();
-        request.Lane?.End(request);
+        request.Queue?.End(request);
         request.Place.List?.Remove(request.Place);
         request.Outcome = status;
         request.Reason = reason;

@@ -4,11 +4,11 @@ using RaftKv.Consensus.Transport;
 namespace RaftKv.Hosting.Remote;
 
 /// <summary>
-/// Sends a client's requests for one group to the node that serves the group best. Each passes its <see cref="RequestLane"/> first. The sender
+/// Sends a client's requests for one group to the node that serves the group best. Each passes its <see cref="RequestQueue"/> first. The sender
 /// repeats reads and other harmless requests until their deadline, and leaves writes to <see cref="SessionWrites"/>.
 /// Used under the <see cref="ClientGate"/>.
 /// </summary>
-/// <remarks>Invariant: a lane changes its session only with no write under way, so it keeps its order (<c>ClientFairnessTests</c>).</remarks>
+/// <remarks>Invariant: a queue changes its session only with no write under way, so it keeps its order (<c>ClientFairnessTests</c>).</remarks>
 internal sealed class GroupSender
 {
     /// <summary>Nanoseconds in which a healthy node learns of a new leader and reports it.</summary>
@@ -20,7 +20,7 @@ internal sealed class GroupSender
     private readonly NodeConnections _nodes;
     private readonly IClock _clock;
     private readonly List<SessionWrites> _sessions = [];
-    private readonly Dictionary<(byte[] Tenant, LaneKind Kind), RequestLane> _lanes = [];
+    private readonly Dictionary<(byte[] Tenant, TrafficKind Kind), RequestQueue> _queues = [];
     private readonly LinkedList<RemoteRequest> _requests = new();
     private long _changedAt;
 
@@ -44,16 +44,16 @@ internal sealed class GroupSender
     {
         request.Owner = this;
         request.Operation.Request = default;
-        if (RequestLane.KindOf(request.Operation) is not { } kind)
+        if (RequestQueue.KindOf(request.Operation) is not { } kind)
         {
             Begin(request, Now);
             return;
         }
 
-        if (!_lanes.TryGetValue((request.Tenant, kind), out var lane))
-            _lanes.Add((request.Tenant, kind), lane = new RequestLane(this, kind));
-        lane.Add(request);
-        SendWaiting(lane, Now);
+        if (!_queues.TryGetValue((request.Tenant, kind), out var queue))
+            _queues.Add((request.Tenant, kind), queue = new RequestQueue(this, kind));
+        queue.Add(request);
+        SendWaiting(queue, Now);
     }
 
     /// <summary>Moves the requests to another node if their node is gone, or another one serves the group better.</summary>
@@ -90,29 +90,29 @@ internal sealed class GroupSender
 
         foreach (var session in _sessions)
             session.OnTick(now);
-        foreach (var (key, lane) in _lanes)
+        foreach (var (key, queue) in _queues)
         {
-            lane.OnTick(now);
-            SendWaiting(lane, now);
-            if (lane.IsUnused)
-                _lanes.Remove(key);
+            queue.OnTick(now);
+            SendWaiting(queue, now);
+            if (queue.IsUnused)
+                _queues.Remove(key);
         }
     }
 
     public void OnAnswer(RemoteRequest request, in AnswerFrame answer)
     {
-        var lane = request.Lane;
+        var queue = request.Queue;
         var now = Now;
         if (answer.Status == OperationStatus.Completed)
-            lane?.Window.OnAnswer(request.Operation.Command.Length, answer.Body.Length, now - request.SentAt);
-        if (lane?.Session is { } session)
+            queue?.Window.OnAnswer(request.Operation.Command.Length, answer.Body.Length, now - request.SentAt);
+        if (queue?.Session is { } session)
             session.OnAnswer(request, answer, now);
         else if (answer.Status != OperationStatus.Deferred || request.Operation is NodeCall { Type: RequestType.Transaction })
             Gate.End(request, answer);
         else
             request.MayHaveEffect = false;
-        if (lane is not null)
-            SendWaiting(lane, now);
+        if (queue is not null)
+            SendWaiting(queue, now);
     }
 
     public void EndAll(Refusal reason)
@@ -120,8 +120,8 @@ internal sealed class GroupSender
         while (_requests.First is { } first)
             Abandon(first.Value, reason);
         _sessions.ForEach(session => session.EndAll(reason));
-        foreach (var lane in _lanes.Values)
-            lane.EndWaiting(reason);
+        foreach (var queue in _queues.Values)
+            queue.EndWaiting(reason);
     }
 
     public void Expire(RemoteRequest request) =>
@@ -139,33 +139,33 @@ internal sealed class GroupSender
     private bool ShouldLeave(NodeConnection former, NodeCall? call, long now) => call is null || !former.IsReady
         || (call.Type == RequestType.Transaction && now - _changedAt >= ReportTime && former.RankFor(Group).Term < Connection?.RankFor(Group).Term);
 
-    private void SendWaiting(RequestLane lane, long now)
+    private void SendWaiting(RequestQueue queue, long now)
     {
-        if (lane.Kind is not (LaneKind.Write or LaneKind.Renewal))
+        if (queue.Kind is not (TrafficKind.Write or TrafficKind.Renewal))
         {
-            while (lane.FindNext(now) is { } request)
+            while (queue.FindNext(now) is { } request)
             {
-                lane.Begin(request);
+                queue.Begin(request);
                 Begin(request, now);
             }
         }
-        else if (lane.FindNext(now) is not null)
+        else if (queue.FindNext(now) is not null)
         {
-            var session = ChooseSession(lane);
-            session.Enlist(lane);
+            var session = ChooseSession(queue);
+            session.Enlist(queue);
             session.SendWaiting(now);
         }
     }
 
-    /// <summary>Lanes share a session until one of them fills it or makes it recover. The others then leave it.</summary>
-    private SessionWrites ChooseSession(RequestLane lane)
+    /// <summary>Queues share a session until one of them fills it or makes it recover. The others then leave it.</summary>
+    private SessionWrites ChooseSession(RequestQueue queue)
     {
-        if (lane.Session is { } own && (lane.Window.Count > 0 || own.IsQuiet))
+        if (queue.Session is { } own && (queue.Window.Count > 0 || own.IsQuiet))
             return own;
         if (_sessions.Find(static session => session.IsQuiet) is { } quiet)
             return quiet;
         if (_sessions.Count == MaxSessions)
-            return lane.Session is { HasRoom: true } ? lane.Session : _sessions.Find(static s => s.HasRoom) ?? lane.Session ?? _sessions[^1];
+            return queue.Session is { HasRoom: true } ? queue.Session : _sessions.Find(static s => s.HasRoom) ?? queue.Session ?? _sessions[^1];
         _sessions.Add(new SessionWrites(this));
         return _sessions[^1];
     }

@@ -41,7 +41,7 @@ internal sealed class NodeConnection(NodeConnections all, IFrameChannel channel,
     /// <summary>The reason why the connection has ended; null until then.</summary>
     public Refusal? EndReason { get; private set; }
 
-    /// <summary>True if another request may be sent. Lanes with few bytes under way have room that backlogs cannot take.</summary>
+    /// <summary>True if another request may be sent. Queues with few bytes under way have room that backlogs cannot take.</summary>
     public bool HasRoom(bool isLight) => Volatile.Read(ref _unsent) < (isLight ? MaxUnsentBytes : MaxBacklogBytes);
 
     /// <summary>Returns a value that is the greater, the better this node serves a group. A deposed leader has an earlier term.</summary>
@@ -66,7 +66,7 @@ internal sealed class NodeConnection(NodeConnections all, IFrameChannel channel,
             Id = request.Id,
             Type = (operation as NodeCall)?.Type ?? (RequestType)operation.Kind,
             HasDates = operation.HasDates && !request.IsProbed,
-            IsFollowUp = operation is Requests.IQuotaUse { IsFollowUp: true } || request.Lane?.Kind == LaneKind.Renewal,
+            IsFollowUp = operation is Requests.IQuotaUse { IsFollowUp: true } || request.Queue?.Kind == TrafficKind.Renewal,
             TimeoutMilliseconds = uint.CreateSaturating(((operation.Deadline - now) / 1_000_000) + 1),
             Group = operation.Group,
             Tenant = request.Tenant,

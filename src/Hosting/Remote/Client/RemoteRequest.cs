@@ -31,8 +31,8 @@ internal sealed class RemoteRequest
     /// <summary>Monotonic nanoseconds of the latest sending.</summary>
     public long SentAt { get; set; }
 
-    /// <summary>The lane whose window counts the request; null while it waits, and if it needs none.</summary>
-    public RequestLane? Lane { get; set; }
+    /// <summary>The queue whose window counts the request; null while it waits, and if it needs none.</summary>
+    public RequestQueue? Queue { get; set; }
 
     /// <summary>True from the sending of a write until an answer shows that it had no effect.</summary>
     public bool MayHaveEffect { get; set; }

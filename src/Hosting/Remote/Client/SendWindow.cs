@@ -1,7 +1,7 @@
 namespace RaftKv.Hosting.Remote;
 
 /// <summary>
-/// Limits the bytes that a lane has under way, in both directions. Nothing can overtake them on the connection, so the window shrinks when answers
+/// Limits the bytes that a queue has under way, in both directions. Nothing can overtake them on the connection, so the window shrinks when answers
 /// become slow, as in TCP Vegas. Not thread-safe.
 /// </summary>
 /// <remarks>Invariant: a backlog fills its connection for little more than <see cref="TargetDelay"/> (<c>SendWindowTests</c>).</remarks>

@@ -8,7 +8,7 @@ using RaftKv.Engine.State.Sessions;
 namespace RaftKv.Hosting.Remote;
 
 /// <summary>
-/// One session of a client in a group, for the writes of some lanes. Each write gets the next number, and is sent once under that number. If the
+/// One session of a client in a group, for the writes of some queues. Each write gets the next number, and is sent once under that number. If the
 /// answer is lost, a probe through any node either fetches the result or cancels the write. Used under the <see cref="ClientGate"/>.
 /// </summary>
 /// <remarks>
@@ -29,7 +29,7 @@ internal sealed class SessionWrites(GroupSender group)
     private const int PatientTicks = RemoteExecutor.TicksPerSecond / 4;
 
     private readonly LinkedList<RemoteRequest> _numbered = new();
-    private readonly LinkedList<RequestLane> _turns = new();
+    private readonly LinkedList<RequestQueue> _turns = new();
     private ulong _session, _lastSequence;
     private int _maxInFlight = MostInFlight;
     private long _renewableAt;
@@ -50,38 +50,38 @@ internal sealed class SessionWrites(GroupSender group)
 
     private ClientGate Gate => group.Gate;
 
-    /// <summary>Gives a lane with waiting writes a turn in this session. Renewals get the next one.</summary>
-    public void Enlist(RequestLane lane)
+    /// <summary>Gives a queue with waiting writes a turn in this session. Renewals get the next one.</summary>
+    public void Enlist(RequestQueue queue)
     {
-        if (lane.Turn.List == _turns)
+        if (queue.Turn.List == _turns)
             return;
-        lane.Turn.List?.Remove(lane.Turn);
-        lane.Session = this;
-        if (lane is { Kind: LaneKind.Renewal, Window.Count: 0 })
-            _turns.AddFirst(lane.Turn);
+        queue.Turn.List?.Remove(queue.Turn);
+        queue.Session = this;
+        if (queue is { Kind: TrafficKind.Renewal, Window.Count: 0 })
+            _turns.AddFirst(queue.Turn);
         else
-            _turns.AddLast(lane.Turn);
+            _turns.AddLast(queue.Turn);
     }
 
-    /// <summary>Sends one write of each lane in turn.</summary>
+    /// <summary>Sends one write of each queue in turn.</summary>
     public void SendWaiting(long now)
     {
         _isStuck = false;
-        while (HasRoom && _turns.First?.Value is { } lane && group.Connection is { } node)
+        while (HasRoom && _turns.First?.Value is { } queue && group.Connection is { } node)
         {
-            // The lane returns with its next answer or tick.
-            if (lane.FindNext(now) is not { } write || now < write.Operation.NotBefore)
+            // The queue returns with its next answer or tick.
+            if (queue.FindNext(now) is not { } write || now < write.Operation.NotBefore)
             {
                 _turns.RemoveFirst();
                 continue;
             }
 
-            if (!TryNumber(lane, write, now))
+            if (!TryNumber(queue, write, now))
                 return;
             _turns.RemoveFirst();
-            lane.Begin(write);
-            if (lane.Waiting.Count > 0)
-                _turns.AddLast(lane.Turn);
+            queue.Begin(write);
+            if (queue.Waiting.Count > 0)
+                _turns.AddLast(queue.Turn);
             _numbered.AddLast(write.Place);
             write.MayHaveEffect = true;
             write.IsProbed = false;
@@ -161,7 +161,7 @@ internal sealed class SessionWrites(GroupSender group)
     private void ConfirmIfIdle(RemoteRequest answered, int resultBytes)
     {
         _receivedBytes += resultBytes;
-        if (_numbered.Count > 0 || _turns.Any(static lane => lane.Waiting.Count > 0))
+        if (_numbered.Count > 0 || _turns.Any(static queue => queue.Waiting.Count > 0))
             return;
         if (_receivedBytes >= ResultReceipt.DueBytes && _session != 0)
             group.Add(RemoteRequest.Rent(new ResultReceipt(answered.Operation.Route, _session, ++_lastSequence, group.Now), answered.Tenant));
@@ -183,12 +183,12 @@ internal sealed class SessionWrites(GroupSender group)
         for (var place = write.Place.Previous; place is not null; place = place.Previous)
         {
             var earlier = place.Value.Operation;
-            place.Value.IsOvertaken |= place.Value.Lane == write.Lane && earlier.Route == later.Route
+            place.Value.IsOvertaken |= place.Value.Queue == write.Queue && earlier.Route == later.Route
                 && !(earlier.HasSingleHash && later.HasSingleHash && earlier.KeyHash != later.KeyHash);
         }
     }
 
-    /// <summary>When no outcome is open, the writes without effect return to the head of their lanes.</summary>
+    /// <summary>When no outcome is open, the writes without effect return to the head of their queues.</summary>
     private void TryEndRecovery()
     {
         if (!_isRecovering || _numbered.Last?.Value.MayHaveEffect is true || _numbered.Any(static w => w.MayHaveEffect))
@@ -198,16 +198,16 @@ internal sealed class SessionWrites(GroupSender group)
         while (_numbered.Last is { } last)
         {
             _numbered.RemoveLast();
-            var lane = last.Value.Lane!;
-            Enlist(lane);
+            var queue = last.Value.Queue!;
+            Enlist(queue);
             if (last.Value.IsOvertaken)
                 group.Abandon(last.Value, new(RefusalKind.Other, "it had to be sent again, but a later write of this client had taken effect"));
             else
-                lane.Repeat(last.Value);
+                queue.Repeat(last.Value);
         }
     }
 
-    private bool TryNumber(RequestLane lane, RemoteRequest write, long now)
+    private bool TryNumber(RequestQueue queue, RemoteRequest write, long now)
     {
         var oldest = _numbered.First;
         while (oldest is not null && oldest.Value.Operation.Request.Session != _session)
@@ -226,7 +226,7 @@ internal sealed class SessionWrites(GroupSender group)
 
         if (_session == 0)
         {
-            Open(lane, write);
+            Open(queue, write);
             return false;
         }
 
@@ -238,18 +238,18 @@ internal sealed class SessionWrites(GroupSender group)
     }
 
     /// <summary>The request names the route of a write, so that the node tells at once if the partition has left the group.</summary>
-    private void Open(RequestLane lane, RemoteRequest write)
+    private void Open(RequestQueue queue, RemoteRequest write)
     {
         if (_isOpening)
             return;
         _isOpening = true;
-        var opening = new Opening(this, lane) { Kind = OperationKind.Write, Route = write.Operation.Route, Deadline = write.Operation.Deadline };
+        var opening = new Opening(this, queue) { Kind = OperationKind.Write, Route = write.Operation.Route, Deadline = write.Operation.Deadline };
         OpenSessionCommand.Encode(opening.Command);
         opening.Begin();
         group.Add(RemoteRequest.Rent(opening, write.Tenant));
     }
 
-    private void OnOpened(Operation opening, RequestLane lane)
+    private void OnOpened(Operation opening, RequestQueue queue)
     {
         _isOpening = false;
         if (opening.Result.Span is [(byte)ResultStatus.Ok, ..])
@@ -257,9 +257,9 @@ internal sealed class SessionWrites(GroupSender group)
             _session = new CommandResult(opening.Result.Span).Revision;
             _lastSequence = 0;
         }
-        else if (opening.Status != OperationStatus.OutcomeUnknown && group.Now < opening.Deadline && lane.Session == this)
+        else if (opening.Status != OperationStatus.OutcomeUnknown && group.Now < opening.Deadline && queue.Session == this)
         {
-            foreach (var write in lane.Waiting.Where(w => w.Operation.Route == opening.Route).ToList())
+            foreach (var write in queue.Waiting.Where(w => w.Operation.Route == opening.Route).ToList())
             {
                 write.Operation.Result.Write(opening.Result.Span);
                 Gate.End(write, opening.Status, opening.Refusal);
@@ -297,12 +297,12 @@ internal sealed class SessionWrites(GroupSender group)
             _session = 0;
     }
 
-    private sealed class Opening(SessionWrites writes, RequestLane lane) : Operation
+    private sealed class Opening(SessionWrites writes, RequestQueue queue) : Operation
     {
         protected internal override void OnCompleted()
         {
             using (writes.Gate.Enter())
-                writes.OnOpened(this, lane);
+                writes.OnOpened(this, queue);
             Command.Dispose();
             Result.Dispose();
         }

@@ -39,8 +39,8 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
     private long _ticks, _heardAt, _sentAt;
     private long _closesAt = (long)PendingLogins.LoginTime.TotalSeconds * ClientPort.TicksPerSecond;
 
-    // The reservation of the long frame that is arriving.
-    private MemoryLane.Reservation? _frame;
+    // The allotment of the long frame that is arriving.
+    private MemoryAccount.Allotment? _frame;
 
     public ClientPort Port => port;
 
@@ -59,8 +59,8 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
 
     public bool HasFrameMemory => _frame is not null;
 
-    /// <summary>Passes the reservation of the present frame to the caller; null for a short frame.</summary>
-    public MemoryLane.Reservation? TakeFrameMemory() => _frame is null ? null : Interlocked.Exchange(ref _frame, null);
+    /// <summary>Passes the allotment of the present frame to the caller; null for a short frame.</summary>
+    public MemoryAccount.Allotment? TakeFrameMemory() => _frame is null ? null : Interlocked.Exchange(ref _frame, null);
 
     public void Close()
     {
@@ -72,7 +72,7 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
     {
         if (length > (_requests is null ? ClientHello.MaxBytes : RequestFrame.MaxBytes))
             throw new InvalidDataException(_hasGreeted ? "its frame is too long" : "it is no RaftKv client, or expects TLS");
-        // The channel asks again after a pause. A frame that has its place in the lane must not wait for answers as well.
+        // The channel asks again after a pause. A frame that has its place in the account must not wait for answers as well.
         if (_frame is null && !Answers.HasRoom())
             return false;
         if (length <= FewBytes)

@@ -35,7 +35,7 @@ internal sealed class PortOperation : Operation, IRemoteCaller, IThreadPoolWorkI
     private PortRequests _requests = null!;
     private string _account = "";
     private int _counted;
-    private MemoryLane.Reservation? _input, _reply;
+    private MemoryAccount.Allotment? _input, _reply;
 
     // Length of the result for which a read has had no room; otherwise 0.
     private int _lackedBytes;
@@ -79,7 +79,7 @@ internal sealed class PortOperation : Operation, IRemoteCaller, IThreadPoolWorkI
 
     protected internal override bool NeedsResultLength => Connection.Port.Memory.Replies.IsBusy && CommandKind == CommandKind.Get;
 
-    private MemoryLane.Reservation Reply => _reply ??= Connection.Port.Memory.Replies.Begin(_account, Connection);
+    private MemoryAccount.Allotment Reply => _reply ??= Connection.Port.Memory.Replies.Begin(_account, Connection);
 
     private PortConnection Connection => _requests.Connection;
 
@@ -266,7 +266,7 @@ internal sealed class PortOperation : Operation, IRemoteCaller, IThreadPoolWorkI
     }
 
     /// <summary>Counts the command as a waiting request instead, so that no other tenant's input waits for this tenant's slow readers.</summary>
-    private bool TryLeaveInput(MemoryLane.Reservation input)
+    private bool TryLeaveInput(MemoryAccount.Allotment input)
     {
         var memory = Connection.Port.Memory;
         if (!memory.CanLeaveInput(_account, Command.Capacity))

@@ -5,19 +5,19 @@ namespace RaftKv.Hosting.Remote;
 /// <summary>Keeps the memory of a connection's answers reserved until they are sent. Thread-safe.</summary>
 internal sealed class UnsentAnswers
 {
-    /// <summary>Bytes of short answers that need no reservation, and the limit of all answers.</summary>
+    /// <summary>Bytes of short answers that need no allotment, and the limit of all answers.</summary>
     private const int FewBytes = 32 << 10, MaxBytes = 8 << 20;
 
     private readonly Lock _gate = new();
 
     // Each long answer is sent when _sent has reached its end.
-    private readonly Queue<(long End, int Length, MemoryLane.Reservation Memory)> _long = new();
+    private readonly Queue<(long End, int Length, MemoryAccount.Allotment Memory)> _long = new();
     private long _bytes, _longBytes, _sent;
 
     public long Bytes => Volatile.Read(ref _bytes);
 
-    /// <summary>The reservation for all short answers; null until the tenant is known.</summary>
-    public MemoryLane.Reservation? ShortAnswers { get; set; }
+    /// <summary>The allotment for all short answers; null until the tenant is known.</summary>
+    public MemoryAccount.Allotment? ShortAnswers { get; set; }
 
     /// <summary>True if another answer may wait for the client.</summary>
     public bool HasRoom()
@@ -31,8 +31,8 @@ internal sealed class UnsentAnswers
         }
     }
 
-    /// <summary>Takes the reservation of an answer that was just passed to the channel.</summary>
-    public void Keep(MemoryLane.Reservation memory, int length)
+    /// <summary>Takes the allotment of an answer that was just passed to the channel.</summary>
+    public void Keep(MemoryAccount.Allotment memory, int length)
     {
         lock (_gate)
         {

@@ -31,7 +31,7 @@ internal sealed class SortLookups(int maxKeyBytes, bool needsRevisions)
     // Bytes that Find has built and returned since the last read, and the number of its calls.
     private long _bytes, _uses;
 
-    // The reservation suffices up to this size.
+    // The allotment suffices up to this size.
     private long _coveredSize;
 
     /// <summary>False if <see cref="Find(SortPattern, byte[])"/> was asked for a value that was not read.</summary>
@@ -40,7 +40,7 @@ internal sealed class SortLookups(int maxKeyBytes, bool needsRevisions)
     /// <summary>The largest size of keys and results so far, bytes. The command reserves a multiple of it.</summary>
     public long Size { get; private set; }
 
-    /// <summary>False if the search has stopped because its reservation could not grow.</summary>
+    /// <summary>False if the search has stopped because its allotment could not grow.</summary>
     public bool HasMemory { get; private set; }
 
     /// <summary>Null within the limits.</summary>

@@ -55,7 +55,7 @@ internal sealed class ScriptBudget(LuaState state, IScriptHost host, ScriptLimit
         return IsTurnOver;
     }
 
-    /// <summary>Makes the reservation cover all allocations so far, and the given bytes.</summary>
+    /// <summary>Makes the reserved memory cover all allocations so far, and the given bytes.</summary>
     public void Reserve(long bytes)
     {
         var needed = Allocated + GC.GetAllocatedBytesForCurrentThread() - _sliceAllocations + bytes;

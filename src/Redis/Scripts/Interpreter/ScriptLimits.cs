@@ -6,7 +6,7 @@ internal sealed record ScriptLimits
     /// <summary>Bytes that a run allocates before its first call of <see cref="IScriptHost.TryReserve"/>.</summary>
     public const int InitialBytes = 64 * 1024;
 
-    // The garbage of several ended runs can be resident at once, outside any reservation.
+    // The garbage of several ended runs can be resident at once, outside the reserved memory.
     private static readonly long DefaultMemoryBytes = Math.Min(64 << 20, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 8);
 
     /// <summary>Maximum time in the interpreter. Waits for commands and for a thread do not count.</summary>

@@ -325,12 +325,12 @@ public sealed class ClockTests
     public void A_leader_that_was_just_started_goes_on_with_the_time_that_a_voter_has_kept(long jump) => Stage.Play(Stage.Nodes(3), stage =>
     {
         var leader = stage.AwaitLeader();
-        var (keeper, other) = (stage.Others(leader)[0], stage.Others(leader)[1]);
+        var (isolated, other) = (stage.Others(leader)[0], stage.Others(leader)[1]);
         stage.Ask(leader, "SET", "k", "1", "PX", "9000");
         var written = stage.Now;
         stage.Pass(100 * Millisecond);
         // The node with the log time lacks an entry, so that it cannot be elected.
-        stage.Isolate(keeper);
+        stage.Isolate(isolated);
         stage.Ask(leader, "SET", "missed", "1");
         stage.Kill(leader);
         stage.Kill(other);
@@ -355,10 +355,10 @@ public sealed class ClockTests
     public void A_time_that_was_kept_while_others_began_anew_ends_no_lock_early() => Stage.Play(Stage.Nodes(3), stage =>
     {
         var leader = stage.AwaitLeader();
-        var (keeper, other) = (stage.Others(leader)[0], stage.Others(leader)[1]);
+        var (isolated, other) = (stage.Others(leader)[0], stage.Others(leader)[1]);
         stage.Ask(leader, "SET", "k", "1");
         stage.Pass(100 * Millisecond);
-        stage.Isolate(keeper);
+        stage.Isolate(isolated);
         stage.Kill(leader);
         stage.Kill(other);
         foreach (var machine in stage.Machines)
@@ -366,21 +366,21 @@ public sealed class ClockTests
         stage.Pass(5 * Second);
         stage.Start(leader);
         stage.Start(other);
-        stage.AwaitLeader(otherThan: keeper);
+        stage.AwaitLeader(otherThan: isolated);
         Stage.Assert(stage.AskUntilDone(leader, "SET", "lock", "a", "NX", "PX", "4000").Text == "OK", "a free lock was not granted");
         stage.Kill(leader);
         stage.Kill(other);
         stage.Heal();
-        // The keeper elects one of them, receives the missing entries, and loses the leader before it can tell the time.
+        // The isolated node elects one of them, receives the missing entries, and loses the leader before it can tell the time.
         stage.Start(leader);
-        var missed = Stage.Replica(keeper).Core.LastIndex + 2;
-        stage.Until(() => Stage.Replica(keeper).Core.LastIndex > missed, "the one that was cut off has the others' entries");
-        Stage.Assert(Stage.Replica(keeper).Core.Role != RaftRole.Leader && Stage.Replica(leader).Time.Offset == LogClock.Unknown,
+        var missed = Stage.Replica(isolated).Core.LastIndex + 2;
+        stage.Until(() => Stage.Replica(isolated).Core.LastIndex > missed, "the one that was cut off has the others' entries");
+        Stage.Assert(Stage.Replica(isolated).Core.Role != RaftRole.Leader && Stage.Replica(leader).Time.Offset == LogClock.Unknown,
             "the leader knows the time already");
         stage.Kill(leader);
         stage.Start(other);
-        Stage.Assert(stage.AwaitLeader() == keeper, "the one that has kept a time does not lead");
-        Stage.Assert(stage.AskUntilDone(keeper, "SET", "lock", "b", "NX", "PX", "4000").IsNil, "a lock was granted twice");
+        Stage.Assert(stage.AwaitLeader() == isolated, "the one that has kept a time does not lead");
+        Stage.Assert(stage.AskUntilDone(isolated, "SET", "lock", "b", "NX", "PX", "4000").IsNil, "a lock was granted twice");
         stage.Start(leader);
     });
 

@@ -182,7 +182,7 @@ public sealed class ElementApiTests : IAsyncLifetime
     {
         await _node.PutHashAsync("h", ("long", new string('v', 1 << 20)), ("short", "v"));
         var orders = _node.Tenants.Open("orders");
-        var memory = new MemoryLane(static () => 6 << 20) { WaitTimeout = TimeSpan.Zero };
+        var memory = new MemoryAccount(static () => 6 << 20) { WaitTimeout = TimeSpan.Zero };
         using var first = memory.Begin("orders");
         using var second = memory.Begin("orders");
         Assert.Equal(1 << 20, await LengthAsync("long"u8.ToArray(), first));
@@ -192,7 +192,7 @@ public sealed class ElementApiTests : IAsyncLifetime
         Assert.Equal(1, await LengthAsync("short"u8.ToArray(), second));
         Assert.Equal(0, second.Bytes);
 
-        async Task<int> LengthAsync(byte[] name, MemoryLane.Reservation share) =>
+        async Task<int> LengthAsync(byte[] name, MemoryAccount.Allotment share) =>
             (await ElementApi.ReadAsync(orders, "h"u8.ToArray(), name, null, 1, share, default))!.Elements[0].Value!.Length;
     }
 

@@ -66,10 +66,10 @@ public sealed class IndexApiTests
         var members = await node.AddMembersAsync();
         for (var i = 0; i < 8; i++)
             await members.PutAsync($"long{i}", new($"z{i}{new string('x', 600_000)}", null, 0));
-        var lane = new MemoryLane(() => 100_000) { WaitTimeout = TimeSpan.FromMilliseconds(1) };
-        using var other = lane.Begin("other");
+        var account = new MemoryAccount(() => 100_000) { WaitTimeout = TimeSpan.FromMilliseconds(1) };
+        using var other = account.Begin("other");
         Assert.True(other.TryGrow(1 << 20));
-        using var memory = lane.Begin("orders");
+        using var memory = account.Begin("orders");
         var first = await LookUpAsync(null);
         Assert.Equal(3, first.Items.Count);
         await Assert.ThrowsAsync<UnavailableException>(() => LookUpAsync(first.Continuation));

@@ -31,14 +31,14 @@ public sealed class KeyApiTests : IAsyncLifetime
     [Trait(Tier.Name, Tier.Gate)]
     public async Task A_stalled_body_loses_the_memory_that_another_tenant_waits_for()
     {
-        var lane = _node.Tenants.Memory.Input;
-        using var all = lane.Begin("third");
-        Assert.True(all.TryGrow(lane.Limit));
+        var account = _node.Tenants.Memory.Input;
+        using var all = account.Begin("third");
+        Assert.True(all.TryGrow(account.Limit));
         using var stalled = await _node.ConnectAsync(
             $"PUT {Keys}/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000000\r\n\r\n{new string('v', 100_000)}");
-        await UntilAsync(() => lane.ExemptTenant == "orders");
-        using var other = lane.Begin("other");
-        Assert.False(other.GrowOrWait(2 * lane.Limit, static () => { }));
+        await UntilAsync(() => account.ExemptTenant == "orders");
+        using var other = account.Begin("other");
+        Assert.False(other.GrowOrWait(2 * account.Limit, static () => { }));
         await UntilAsync(() => other.Bytes > 0);
     }
 
@@ -87,7 +87,7 @@ public sealed class KeyApiTests : IAsyncLifetime
         var tenant = new Tenant(executor, new FixedRoute(PartitionRoute.Default), new(), TimeSpan.FromSeconds(30));
         await tenant.PutAsync("long", new string('v', 1 << 20));
         await tenant.PutAsync("short", "v");
-        var memory = new MemoryLane(static () => 3 << 20) { WaitTimeout = TimeSpan.Zero };
+        var memory = new MemoryAccount(static () => 3 << 20) { WaitTimeout = TimeSpan.Zero };
         using var first = memory.Begin("orders");
         using var second = memory.Begin("orders");
         Assert.Equal(1 << 20, (await KeyApi.ReadAsync(tenant, "long"u8.ToArray(), first, default))?.Value.Length);
@@ -340,10 +340,10 @@ public sealed class KeyApiTests : IAsyncLifetime
         var tenant = _node.Tenants.Open("orders");
         foreach (var key in "abc")
             await tenant.PutAsync($"{key}", new string('v', 600_000));
-        var lane = _node.Tenants.Memory.Replies;
-        using var all = lane.Begin("other");
-        Assert.True(all.TryGrow(lane.Limit));
-        using var memory = lane.Begin("orders");
+        var account = _node.Tenants.Memory.Replies;
+        using var all = account.Begin("other");
+        Assert.True(all.TryGrow(account.Limit));
+        using var memory = account.Begin("orders");
         var page = await RangeApi.ReadAsync(tenant, KeyRange.All, new() { Limit = 9 }, memory, default);
         Assert.Equal((2, true), (page.Items.Count, page.Continuation is not null));
         Assert.InRange(memory.Bytes, 1_800_000, long.MaxValue);
@@ -358,7 +358,7 @@ public sealed class KeyApiTests : IAsyncLifetime
         foreach (var key in "abcd")
             await tenant.PutAsync($"{key}", new string('v', 600_000));
         limiters.Acquire("orders").ApplyLimits(new TenantRecord { Id = 1, InitialPartitionCount = 1, Partitions = [], MaxOperationsPerSecond = 1 });
-        using var memory = new MemoryLane(() => 100_000).Begin("orders");
+        using var memory = new MemoryAccount(() => 100_000).Begin("orders");
         using var late = new CancellationTokenSource(TimeSpan.FromMinutes(1));
         var page = await RangeApi.ReadAsync(tenant, KeyRange.All, new() { Limit = 9 }, memory, late.Token);
         Assert.Equal((1, true), (page.Items.Count, page.Continuation is not null));

@@ -63,7 +63,7 @@ public sealed class TransactionApiTests : IAsyncLifetime, IDisposable
             batch.Get($"long {i}");
         }
 
-        var memory = new MemoryLane(static () => 3 << 20) { WaitTimeout = TimeSpan.Zero };
+        var memory = new MemoryAccount(static () => 3 << 20) { WaitTimeout = TimeSpan.Zero };
         using var first = memory.Begin("orders");
         using var second = memory.Begin("orders");
         Assert.Equal(8, (await TransactionApi.ExecuteAsync(tenant, batch, otherwise, first, default)).Items.Count);
@@ -94,7 +94,7 @@ public sealed class TransactionApiTests : IAsyncLifetime, IDisposable
         }
 
         // Each result needs a little more than 2 MiB.
-        var memory = new MemoryLane(static () => 3 << 20) { WaitTimeout = TimeSpan.Zero };
+        var memory = new MemoryAccount(static () => 3 << 20) { WaitTimeout = TimeSpan.Zero };
         using var first = memory.Begin("orders");
         using var second = memory.Begin("orders");
         Assert.True(first.TryGrow(1 << 20));

@@ -93,7 +93,7 @@ public class WatchApiTests
         var orders = node.Tenants.Open("orders");
         var from = new WatchOptions { From = IdOf(await ReadEventAsync(node)) };
         await orders.PutAsync("a"u8.ToArray(), new byte[520 << 10]);
-        var memory = new MemoryLane(static () => 2 << 20) { WaitTimeout = TimeSpan.Zero };
+        var memory = new MemoryAccount(static () => 2 << 20) { WaitTimeout = TimeSpan.Zero };
         using var first = memory.Begin("orders");
         using var second = memory.Begin("orders");
         await using var served = WatchApi.WatchAsync(orders, "", from, first, default).GetAsyncEnumerator();
@@ -126,7 +126,7 @@ public class WatchApiTests
         var (orders, key) = (node.Tenants.Open("orders"), new string('k', 40 << 10));
         var from = new WatchOptions { From = IdOf(await ReadEventAsync(node)) };
         await orders.PutAsync(key, "v");
-        using var memory = new MemoryLane(static () => 8 << 20).Begin("orders");
+        using var memory = new MemoryAccount(static () => 8 << 20).Begin("orders");
         using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(30));
         var batch = await WatchApi.WatchAsync(orders, key, from, memory, patience.Token).FirstAsync(b => b.Changes.Count > 0);
         Assert.Equal(key, Assert.Single(batch.Changes).Name);

@@ -41,7 +41,7 @@ public sealed class ScriptLimitTests
     [InlineData("local a = ('x'):rep(1e6) for i = 1, 99 do redis.call('ping', a) end")]
     [InlineData("table.insert({1}, -2e9, 1)")]
     [InlineData("while true do loadstring('return 1') end")]
-    public async Task A_growing_script_ends_close_to_its_reservation(string source)
+    public async Task A_growing_script_ends_close_to_its_reserved_memory(string source)
     {
         var host = new FakeScriptHost();
         await AssertLimitAsync(host, source, "-OOM Script exceeded its");
@@ -71,7 +71,7 @@ public sealed class ScriptLimitTests
     }
 
     [Fact]
-    public Task A_refused_reservation_ends_the_run() =>
+    public Task Refused_memory_ends_the_run() =>
         AssertLimitAsync(new() { FreeBytes = 1 << 20 }, "pcall(string.rep, 'x', 1e6)", "-OOM Script needs more memory");
 
     [Fact]

@@ -18,7 +18,7 @@ public sealed class BadScriptTests
     private readonly RequestMemory _account = new(new MemoryBudget(static () => 40 << 20, shards: 1));
 
     [Fact]
-    public void The_first_reservation_of_a_tenant_needs_room_if_it_is_large()
+    public void The_first_request_for_memory_of_a_tenant_needs_room_if_it_is_large()
     {
         using ScriptMemory first = new(_account, "a"), second = new(_account, "b");
         Assert.True(first.TryAdd(24 << 20));

@@ -20,7 +20,7 @@ public class PendingOperationsTests
     {
         using var shards = new FakeExecutor { Hold = true };
         var woken = 0;
-        using var results = new ResultLimits(new MemoryLane(static () => 1 << 20), static () => { });
+        using var results = new ResultLimits(new MemoryAccount(static () => 1 << 20), static () => { });
         using var pending = new PendingOperations(new ThirdRefused(shards), 1_000_000_000, new RespLimits(), results, () => woken++);
         var operations = Enumerable.Range(0, 4).Select(_ => AddRead(pending)).ToList();
 
@@ -38,7 +38,7 @@ public class PendingOperationsTests
     public void A_next_step_and_a_new_command_are_submitted_without_the_operations_between_them()
     {
         using var shards = new FakeExecutor();
-        using var results = new ResultLimits(new MemoryLane(static () => 1 << 20), static () => { });
+        using var results = new ResultLimits(new MemoryAccount(static () => 1 << 20), static () => { });
         using var pending = new PendingOperations(shards, 1_000_000_000, new RespLimits(), results, static () => { });
         List<RespOperation> operations = [AddRead(pending), AddRead(pending)];
         pending.Submit();

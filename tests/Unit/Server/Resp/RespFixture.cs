@@ -49,7 +49,7 @@ internal sealed class RespFixture : IDisposable
             Administration = administration ?? new AdministrationLog(NullLogger.Instance, TimeProvider.System),
             RequiresToken = requiresToken,
             AllowsScripts = allowsScripts,
-            // A tenant gets half of a lane.
+            // A tenant gets half of an account.
             Memory = new(new MemoryBudget(static () => long.MaxValue, shards: 1))
             {
                 Replies = new(() => 2 * maxTenantReplies),

@@ -363,9 +363,9 @@ public sealed class RespMemoryTests
         var slow = fixture.Connect(outputPause: 1);
         slow.Write(Commands(1, _ => ["GET", "k1"]));
         Drain(fixture);
-        var lane = fixture.Server.Context.Memory.Replies;
-        Assert.True(lane.Begin("a").TryGrow(lane.Limit));
-        Assert.False(lane.Begin("b").GrowOrWait(lane.Limit, static () => { }));
+        var account = fixture.Server.Context.Memory.Replies;
+        Assert.True(account.Begin("a").TryGrow(account.Limit));
+        Assert.False(account.Begin("b").GrowOrWait(account.Limit, static () => { }));
         clock.Seconds += 3;
         watch.CheckClients();
         Assert.False(slow.IsClosed);
@@ -395,9 +395,9 @@ public sealed class RespMemoryTests
     {
         using var fixture = new RespFixture(requiresToken: true) { InputLimit = 16 * Large };
         fixture.Connect().Send($"*2\r\n$4\r\nECHO\r\n${16 << 20}\r\n{Value(0)}");
-        var lane = fixture.Server.Context.Memory.Input;
-        Assert.True(lane.Begin("a").TryGrow(2 * lane.Limit));
-        Assert.False(lane.HasWaiters("a"));
+        var account = fixture.Server.Context.Memory.Input;
+        Assert.True(account.Begin("a").TryGrow(2 * account.Limit));
+        Assert.False(account.HasWaiters("a"));
     }
 
     [Fact]

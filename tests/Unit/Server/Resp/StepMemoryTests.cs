@@ -13,13 +13,13 @@ public sealed class StepMemoryTests : IDisposable
 {
     private const int Large = 64 << 10;
 
-    // The lane is smaller than any of the commands, which must run all the same.
+    // The account is smaller than any of the commands, which must run all the same.
     private readonly RespFixture _fixture = new(schedule: static item => item.Execute(), maxTenantReplies: Large / 4)
     {
         Executor = { HasLease = false, AnnouncesResults = true },
     };
 
-    private MemoryLane Lane => _fixture.Server.Context.Memory.Replies;
+    private MemoryAccount Account => _fixture.Server.Context.Memory.Replies;
 
     public void Dispose() => _fixture.Dispose();
 
@@ -30,7 +30,7 @@ public sealed class StepMemoryTests : IDisposable
     [InlineData("MOVE a 1", ":1")]
     [InlineData("BITOP NOT b a", ":65536")]
     [InlineData("BITFIELD b SET u1 0 1 SET u1 524288 1", "*2\r\n:0\r\n:0")]
-    public async Task A_long_write_is_built_only_with_a_reservation(string command, string reply)
+    public async Task A_long_write_is_built_only_with_an_allotment(string command, string reply)
     {
         var client = _fixture.Connect();
         client.Do("AUTH", "wide", await _fixture.CreateTenantAsync("wide", new TenantSettings { Partitions = 16 }));
@@ -41,20 +41,20 @@ public sealed class StepMemoryTests : IDisposable
         _fixture.Executor.Fault = operation =>
         {
             if (operation.Command.Length > Large)
-                reserved = Lane.Used;
+                reserved = Account.Used;
             return null;
         };
 
-        using (var other = Lane.Begin("other"))
+        using (var other = Account.Begin("other"))
         {
-            Assert.True(other.TryGrow(2 * Lane.Limit));
+            Assert.True(other.TryGrow(2 * Account.Limit));
             Assert.Equal(("", 0L), (client.Do(command.Split(' ')), reserved));
         }
 
         Assert.Equal(reply + "\r\n", await client.ReceiveAsync(1).WaitAsync(TimeSpan.FromMinutes(1)));
         Assert.InRange(reserved, 10 * Large, 11 * Large);
         await client.DoAsync("PING");
-        Assert.Equal(0, Lane.Used);
+        Assert.Equal(0, Account.Used);
     }
 
     [Fact]
@@ -80,9 +80,9 @@ public sealed class StepMemoryTests : IDisposable
         var (client, value) = (_fixture.Connect(), new string('v', 2100));
         client.Do("SET", "a", value);
         client.Do("RPUSH", "list", value, value);
-        using (var other = Lane.Begin("other"))
+        using (var other = Account.Begin("other"))
         {
-            Assert.True(other.TryGrow(2 * Lane.Limit));
+            Assert.True(other.TryGrow(2 * Account.Limit));
             Assert.DoesNotContain(value, client.Send(commands), StringComparison.Ordinal);
         }
 
@@ -102,12 +102,12 @@ public sealed class StepMemoryTests : IDisposable
         client.Do("SET", "a", new string('v', 1_000));
         client.Do(["RPUSH", "list", .. Enumerable.Repeat("a", 100)]);
         var expected = client.Send(commands);
-        using var other = Lane.Begin("other");
-        Assert.True(other.TryGrow(2 * Lane.Limit));
+        using var other = Account.Begin("other");
+        Assert.True(other.TryGrow(2 * Account.Limit));
         var early = client.Send(commands);
-        Assert.True(Lane.IsContended);
+        Assert.True(Account.IsContended);
         other.Shrink(0);
-        Assert.Equal((expected, 0L), (early + client.Received(), Lane.Used));
+        Assert.Equal((expected, 0L), (early + client.Received(), Account.Used));
     }
 
     [Fact]
@@ -126,7 +126,7 @@ public sealed class StepMemoryTests : IDisposable
             }
 
             if (operation.Command.Length > Large)
-                reserved = Lane.Used;
+                reserved = Account.Used;
             return null;
         };
 
@@ -149,10 +149,10 @@ public sealed class StepMemoryTests : IDisposable
             return null;
         };
 
-        using (var other = Lane.Begin("other"))
+        using (var other = Account.Begin("other"))
         {
-            Assert.True(other.TryGrow(2 * Lane.Limit));
-            Assert.Equal(("", true), (client.Do(command), Lane.IsContended));
+            Assert.True(other.TryGrow(2 * Account.Limit));
+            Assert.Equal(("", true), (client.Do(command), Account.IsContended));
         }
 
         Assert.StartsWith($"*16\r\n${Large}\r\n", await client.ReceiveAsync(1).WaitAsync(TimeSpan.FromMinutes(1)), StringComparison.Ordinal);
@@ -170,18 +170,18 @@ public sealed class StepMemoryTests : IDisposable
         using var batch = tenant.CreateBatch();
         for (var i = 0; i < 16; i++)
             batch.Get($"k{i}");
-        var lane = _fixture.Tenants.Memory.Replies;
-        using var all = lane.Begin("all");
-        using var exempt = lane.Begin("exempt");
-        Assert.True(all.TryGrow(lane.Limit) && exempt.TryGrow(lane.Limit));
+        var account = _fixture.Tenants.Memory.Replies;
+        using var all = account.Begin("all");
+        using var exempt = account.Begin("exempt");
+        Assert.True(all.TryGrow(account.Limit) && exempt.TryGrow(account.Limit));
         var hasWaited = false;
         // The only operation during the wait is its timer.
         _fixture.Executor.Fault = _ =>
         {
-            hasWaited |= lane.IsContended;
-            if (lane.IsContended && isLate)
+            hasWaited |= account.IsContended;
+            if (account.IsContended && isLate)
                 _fixture.Executor.SkippedTime += 60_000_000_000;
-            else if (lane.IsContended)
+            else if (account.IsContended)
                 exempt.Shrink(0);
             return null;
         };
@@ -190,7 +190,7 @@ public sealed class StepMemoryTests : IDisposable
             await Assert.ThrowsAsync<UnavailableException>(async () => await tenant.BatchAsync(batch));
         else
             Assert.True((await tenant.BatchAsync(batch)).Succeeded);
-        Assert.Equal((true, false, all.Bytes + exempt.Bytes), (hasWaited, lane.IsContended, lane.Used));
+        Assert.Equal((true, false, all.Bytes + exempt.Bytes), (hasWaited, account.IsContended, account.Used));
     }
 
     /// <summary>Version 0.4 runs such commands with a heap of 192 MiB.</summary>

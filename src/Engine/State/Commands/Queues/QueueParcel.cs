@@ -34,7 +34,7 @@ internal static class QueueParcel
         if (!queue.Reserve())
             return null;
         var (first, place, growth) = (queue.Head.FirstRevision, queue.LastPlace, queue.Growth);
-        var reserved = new QueueReservation(first, place.Sequence + 1, place.Delay == 0 ? place.Sequence : QueueReservation.NoBarrier);
+        var reserved = new QueueNumbers(first, place.Sequence + 1, place.Delay == 0 ? place.Sequence : QueueNumbers.NoBarrier);
         if (!context.Tracker.TryReserve(partition, post.Keys, post.Id, reserved))
             context.Meter.Exceed(CeilingKind.Writes);
         using var parcel = new PooledBuffer();
@@ -52,7 +52,7 @@ internal static class QueueParcel
         return true;
     }
 
-    /// <summary>Adds the message of a parcel to its queue. Other bytes only end a reservation.</summary>
+    /// <summary>Adds the message of a parcel to its queue. Other bytes only release reserved numbers.</summary>
     public static void Deliver(CommandContext context, ReadOnlySpan<byte> keys, ReadOnlySpan<byte> parcel)
     {
         var isMessage = TryRead(parcel, out var first, out var place, out var post) && post.Keys.SequenceEqual(keys);

@@ -36,7 +36,7 @@ public readonly ref struct QueuePeekCommand : IRecordCommand<QueuePeekCommand>
     }
 
     /// <summary>True if transactions that may have committed are about to add messages, from a result that is Ok.</summary>
-    public static bool HasReservations(CommandResult result) => result.Body.Length > 2 * sizeof(long);
+    public static bool HasReservedNumbers(CommandResult result) => result.Body.Length > 2 * sizeof(long);
 
     public static bool TryRead(ReadOnlySpan<byte> body, out QueuePeekCommand command)
     {

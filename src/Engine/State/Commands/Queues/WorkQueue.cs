@@ -46,15 +46,15 @@ internal sealed class WorkQueue : IDisposable
     public DatedMessages Dated => new(_context, Elements, Now);
 
     /// <summary>The numbers that votes have reserved; null if there are none.</summary>
-    public QueueReservation? Reserved { get; }
+    public QueueNumbers? Reserved { get; }
 
-    /// <inheritdoc cref="QueueReservation.Barrier"/>
-    public ulong Barrier => Reserved?.Barrier ?? QueueReservation.NoBarrier;
+    /// <inheritdoc cref="QueueNumbers.Barrier"/>
+    public ulong Barrier => Reserved?.Barrier ?? QueueNumbers.NoBarrier;
 
     /// <summary>The place of the last message that the command has added.</summary>
     public MessagePlace LastPlace { get; private set; }
 
-    /// <summary>The room that the added messages need. The first reservation has counted the keys of a new queue.</summary>
+    /// <summary>The room that the added messages need. The first vote that adds has counted the keys of a new queue.</summary>
     public (int Keys, long Bytes, long Elements) Growth => Reserved is null ? _storage.GetGrowth() : _storage.GetGrowth() with { Keys = 0 };
 
     public QueueElements Elements => _storage.Main;
@@ -65,7 +65,7 @@ internal sealed class WorkQueue : IDisposable
     /// <summary>Number of the waiting messages that reads see.</summary>
     public long StoredWaiting => _storedHead.Waiting;
 
-    /// <summary>True if the key can be removed. A queue with reservations keeps its counters, so that no number is given twice.</summary>
+    /// <summary>True if the key can be removed. A queue with reserved numbers keeps its counters, so that no number is given twice.</summary>
     private bool IsUnused => Head.Count <= 0 && Reserved is null;
 
     /// <summary>Notifications name the changes like those of a sorted set.</summary>
@@ -165,7 +165,7 @@ internal sealed class WorkQueue : IDisposable
     public bool IsFree(ulong firstRevision, in MessagePlace place) =>
         firstRevision == Head.FirstRevision && !Timed.Contains(Head.NumberOf(place.Sequence)) && !Log.TryRead(place.Sequence, out _);
 
-    /// <summary>Changes the key if messages wait, which wakes the workers that a reservation has kept from them.</summary>
+    /// <summary>Changes the key if messages wait, which wakes the workers that a reserved number has kept from them.</summary>
     public void Touch()
     {
         if (Head.Waiting > 0 && Head == _storedHead)

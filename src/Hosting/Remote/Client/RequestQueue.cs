@@ -6,8 +6,8 @@ using RaftKv.Engine.State.Encoding;
 namespace RaftKv.Hosting.Remote;
 
 /// <summary>One tenant's requests of one kind for one group. A backlog waits here, in its order. Used under the <see cref="ClientGate"/>.</summary>
-/// <remarks>Invariant: a request never waits behind the backlog of another lane (<c>ClientFairnessTests</c>).</remarks>
-internal sealed class RequestLane(GroupSender group, LaneKind kind)
+/// <remarks>Invariant: a request never waits behind the backlog of another queue (<c>ClientFairnessTests</c>).</remarks>
+internal sealed class RequestQueue(GroupSender group, TrafficKind kind)
 {
     private const int MaxWaiting = 1 << 20;
 
@@ -21,35 +21,35 @@ internal sealed class RequestLane(GroupSender group, LaneKind kind)
     private long _sweepAt;
     private int _idleTicks;
 
-    public LaneKind Kind => kind;
+    public TrafficKind Kind => kind;
 
-    public SendWindow Window { get; } = new(kind is LaneKind.Read or LaneKind.StaleRead ? ReadOverhead : WriteOverhead);
+    public SendWindow Window { get; } = new(kind is TrafficKind.Read or TrafficKind.StaleRead ? ReadOverhead : WriteOverhead);
 
     /// <summary>The session of the writes under way; null for reads.</summary>
     public SessionWrites? Session { get; set; }
 
-    /// <summary>The lane's place among those that wait for its session.</summary>
-    public LinkedListNode<RequestLane> Turn => field ??= new(this);
+    /// <summary>The queue's place among those that wait for its session.</summary>
+    public LinkedListNode<RequestQueue> Turn => field ??= new(this);
 
     public IReadOnlyCollection<RemoteRequest> Waiting => _waiting;
 
     public bool IsUnused => _idleTicks > 2 * RemoteExecutor.TicksPerSecond;
 
-    /// <summary>Returns null for a request that needs no lane: it waits at the node by design, or other requests depend on it.</summary>
+    /// <summary>Returns null for a request that needs no queue: it waits at the node by design, or other requests depend on it.</summary>
     /// <remarks>The table of commands is not used, because loading it takes a megabyte.</remarks>
-    public static LaneKind? KindOf(Operation operation) => operation is NodeCall call
-        ? call.Type == RequestType.Transaction ? LaneKind.Transaction : null
+    public static TrafficKind? KindOf(Operation operation) => operation is NodeCall call
+        ? call.Type == RequestType.Transaction ? TrafficKind.Transaction : null
         : (CommandEnvelope.Kind(operation.Command.Span), operation.Kind) switch
         {
             (CommandKind.OpenSession or CommandKind.ResolveOutcome, _) => null,
-            (CommandKind.RenewLock, _) => LaneKind.Renewal,
-            (CommandKind.QueueSettle, _) when QueueSettleCommand.IsRenewal(operation.Command.Span) => LaneKind.Renewal,
-            (_, OperationKind.Write) => LaneKind.Write,
+            (CommandKind.RenewLock, _) => TrafficKind.Renewal,
+            (CommandKind.QueueSettle, _) when QueueSettleCommand.IsRenewal(operation.Command.Span) => TrafficKind.Renewal,
+            (_, OperationKind.Write) => TrafficKind.Write,
             (CommandKind.Watch or CommandKind.WatchGroup or CommandKind.AwaitLock or CommandKind.ReadTenure, _) => null,
             (CommandKind.ReserveKeys or CommandKind.EndReservation, _) => null,
-            (CommandKind.QueuePeek or CommandKind.QueuePoll, _) => LaneKind.Peek,
-            (_, OperationKind.StaleRead) => LaneKind.StaleRead,
-            _ => LaneKind.Read,
+            (CommandKind.QueuePeek or CommandKind.QueuePoll, _) => TrafficKind.Peek,
+            (_, OperationKind.StaleRead) => TrafficKind.StaleRead,
+            _ => TrafficKind.Read,
         };
 
     public void Add(RemoteRequest request)
@@ -66,7 +66,7 @@ internal sealed class RequestLane(GroupSender group, LaneKind kind)
     {
         while (_waiting.First?.Value is { } first && first.IsExpired(now))
             Expire(first);
-        return Window.HasRoom && group.Connection is { } node && (kind == LaneKind.Renewal || node.HasRoom(Window.IsLight))
+        return Window.HasRoom && group.Connection is { } node && (kind == TrafficKind.Renewal || node.HasRoom(Window.IsLight))
             ? _waiting.First?.Value : null;
     }
 
@@ -74,18 +74,18 @@ internal sealed class RequestLane(GroupSender group, LaneKind kind)
     public void Begin(RemoteRequest request)
     {
         _waiting.Remove(request.Place);
-        request.Lane = this;
+        request.Queue = this;
         Window.Add(request.Operation.Command.Length);
     }
 
     /// <summary>Removes a request from the window.</summary>
     public void End(RemoteRequest request)
     {
-        request.Lane = null;
+        request.Queue = null;
         Window.Remove(request.Operation.Command.Length);
     }
 
-    /// <summary>Moves a write without effect from the window to the head of the lane.</summary>
+    /// <summary>Moves a write without effect from the window to the head of the queue.</summary>
     public void Repeat(RemoteRequest write)
     {
         End(write);

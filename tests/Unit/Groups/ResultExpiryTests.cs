@@ -13,7 +13,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Groups;
 
 /// <summary>A client has taken a value from group 1 that exceeds the node's room for results.</summary>
-public sealed class ResultKeeperTests : IDisposable
+public sealed class ResultExpiryTests : IDisposable
 {
     private static readonly string Document = new('x', 600 << 10);
 
@@ -21,7 +21,7 @@ public sealed class ResultKeeperTests : IDisposable
     private readonly ulong _session;
     private ulong _request;
 
-    public ResultKeeperTests()
+    public ResultExpiryTests()
     {
         _node.AddGroup(2);
         _node.Run(1_000);

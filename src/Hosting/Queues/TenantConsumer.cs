@@ -7,7 +7,7 @@ namespace RaftKv.Hosting.Collections;
 /// Invariant: a handler runs only with a slot, and a request to the store holds a slot only briefly (<c>WorkerPoolTests</c>).
 /// </remarks>
 /// <typeparam name="T">Type of the values.</typeparam>
-internal sealed class TenantLane<T>(
+internal sealed class TenantConsumer<T>(
     WorkerPool<T> pool, string tenant, TenantQueue<T> queue, Func<QueueMessage<T>, CancellationToken, Task> handler, CancellationToken stop)
 {
     private readonly StoredQueue _stored = queue.Stored;
@@ -127,7 +127,7 @@ internal sealed class TenantLane<T>(
         while (count > 1 && _backoff.WaitOf(inWork + count - 1) > TimeSpan.Zero)
             count /= 2;
         var slots = await pool.Slots.AcquireAsync(tenant, count).ConfigureAwait(false);
-        // Thousands of lanes can wait for a group that is down. Their takes would hold the slots one after the other, so they read first.
+        // Thousands of consumers can wait for a group that is down. Their takes would hold the slots one after the other, so they read first.
         // They do that only once, so that a group which is merely slow still gets its takes.
         if (pool.HasStalledSince(Group, _answeredAt))
         {

@@ -8,7 +8,7 @@ using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
 
-public sealed class MemoryKeeperTests
+public sealed class MemoryMonitorTests
 {
     [Theory]
     [InlineData(20, 20)]

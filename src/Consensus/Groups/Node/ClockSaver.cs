@@ -8,7 +8,7 @@ namespace RaftKv.Consensus.Groups.Node;
 /// <summary>
 /// Keeps the file <c>clocks</c> of the data directory up to date. A background thread writes it, so no request waits.
 /// </summary>
-internal sealed class ClockKeeper(ClockFile file, ClockMemory memory)
+internal sealed class ClockSaver(ClockFile file, ClockMemory memory)
 {
     private volatile bool _isWriting;
     private long _logProgress;

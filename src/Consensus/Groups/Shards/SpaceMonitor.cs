@@ -21,7 +21,7 @@ namespace RaftKv.Consensus.Groups.Shards;
 /// Committed entries are applied also on a full disk, first from the store's reserve, then into free memory. So
 /// linearizable reads continue (ShardDiskTests, FullDiskTests).
 /// </remarks>
-internal sealed partial class SpaceKeeper(ReplicaTable replicas, ShardTime time, DiskHealth health, ICheckpointer checkpoints, IStateStore store,
+internal sealed partial class SpaceMonitor(ReplicaTable replicas, ShardTime time, DiskHealth health, ICheckpointer checkpoints, IStateStore store,
     IShardHost host, ILogger logger) : IStoreSpace
 {
     /// <summary>

@@ -11,9 +11,9 @@ namespace RaftKv.Consensus.Groups.Shards;
 /// <param name="send">Passes a write to its group.</param>
 /// <remarks>
 /// Invariant: a claim without a waiting request gets no time, so it ends in time beside any load (LockLoadTests).
-/// Invariant: a request that is answered in time costs no further entry (ClaimKeeperTests).
+/// Invariant: a request that is answered in time costs no further entry (ClaimRenewerTests).
 /// </remarks>
-internal sealed class ClaimKeeper(ShardContext context, Action<Operation> send)
+internal sealed class ClaimRenewer(ShardContext context, Action<Operation> send)
 {
     /// <summary>Nanoseconds between a full command and the next one for its partition. The pause after a shorter one is in proportion.</summary>
     private const long FullPause = 50_000_000;

@@ -7,22 +7,22 @@ namespace RaftKv.Engine.State.Transactions;
 /// <param name="FirstRevision">Revision from which the numbers count. A queue that is created meanwhile gets it too.</param>
 /// <param name="End">The number behind the last reserved one.</param>
 /// <param name="Barrier">The first number whose message is due at once, or <see cref="NoBarrier"/>. No take passes it.</param>
-internal readonly record struct QueueReservation(ulong FirstRevision, ulong End, ulong Barrier)
+internal readonly record struct QueueNumbers(ulong FirstRevision, ulong End, ulong Barrier)
 {
     public const ulong NoBarrier = ulong.MaxValue;
 
-    public static QueueReservation? Read(ReadOnlySpan<byte> bytes)
+    public static QueueNumbers? Read(ReadOnlySpan<byte> bytes)
     {
         var reader = new ByteReader(bytes);
         return reader.TryReadUInt64(out var first) && reader.TryReadUInt64(out var end) && reader.TryReadUInt64(out var barrier)
-            ? new QueueReservation(first, end, barrier) : null;
+            ? new QueueNumbers(first, end, barrier) : null;
     }
 
     /// <summary>The result does not depend on the order of the votes, which a restart loses.</summary>
-    public static QueueReservation? Merge(QueueReservation? one, QueueReservation? other) => one is { } a && other is { } b
-        ? new QueueReservation(Math.Max(a.FirstRevision, b.FirstRevision), Math.Max(a.End, b.End), Math.Min(a.Barrier, b.Barrier)) : one ?? other;
+    public static QueueNumbers? Merge(QueueNumbers? one, QueueNumbers? other) => one is { } a && other is { } b
+        ? new QueueNumbers(Math.Max(a.FirstRevision, b.FirstRevision), Math.Max(a.End, b.End), Math.Min(a.Barrier, b.Barrier)) : one ?? other;
 
-    /// <summary>Appends the reservation as a field (length, bytes).</summary>
+    /// <summary>Appends the numbers as a field (length, bytes).</summary>
     public void Write(PooledBuffer into)
     {
         into.WriteLength(3 * sizeof(ulong));

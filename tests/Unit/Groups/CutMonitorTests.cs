@@ -11,13 +11,13 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Groups;
 
 /// <summary>A cut on a node whose time and disk the test controls.</summary>
-public sealed class CutKeeperTests : IDisposable
+public sealed class CutMonitorTests : IDisposable
 {
     private const int Hold = 100;
 
     private readonly ShardFixture _node = new() { FeatureLevel = FeatureLevel.Current };
 
-    public CutKeeperTests() => _node.Run(1_000);
+    public CutMonitorTests() => _node.Run(1_000);
 
     public void Dispose() => _node.Dispose();
 

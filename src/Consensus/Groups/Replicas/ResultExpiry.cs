@@ -13,12 +13,12 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// their callers no longer ask for. So followers and replays drop them too. Used by the shard's thread only.
 /// </summary>
 /// <remarks>
-/// Invariant: the outcome of a request stays. A repetition without its result is answered as forgotten, and never applied (ResultKeeperTests).
+/// Invariant: the outcome of a request stays. A repetition without its result is answered as forgotten, and never applied (ResultExpiryTests).
 /// Invariant: a result's time depends on its tenant's load, see <see cref="TenantHoldings.Measure"/>. So the tenant with the excess pays
-/// (ResultKeeperTests).
+/// (ResultExpiryTests).
 /// Invariant: each leader gives a caller the whole time to ask again.
 /// </remarks>
-internal sealed class ResultKeeper(Replica replica, ReplicaContext context) : IProposer
+internal sealed class ResultExpiry(Replica replica, ReplicaContext context) : IProposer
 {
     /// <summary>Nanoseconds of silence after which a caller is taken to be gone.</summary>
     private const long LongSilence = 10_000_000_000;

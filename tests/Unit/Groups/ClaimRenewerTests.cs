@@ -8,13 +8,13 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Groups;
 
 /// <summary>A node renews the claims of callers that it keeps waiting.</summary>
-public sealed class ClaimKeeperTests : IDisposable
+public sealed class ClaimRenewerTests : IDisposable
 {
     private const uint TimeToLive = 1_000;
 
     private readonly ShardFixture _node = new() { FeatureLevel = FeatureLevel.Current };
 
-    public ClaimKeeperTests()
+    public ClaimRenewerTests()
     {
         _node.Run(700);
         _node.Answer(static into => AcquireLockCommand.Encode(into, "lock"u8, "a"u8, TimeToLive, wait: false));

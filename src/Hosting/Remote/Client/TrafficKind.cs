@@ -1,7 +1,7 @@
 namespace RaftKv.Hosting.Remote;
 
 /// <summary>Kinds of a tenant's requests that do not wait for each other in a client.</summary>
-internal enum LaneKind
+internal enum TrafficKind
 {
     Write,
 

@@ -15,14 +15,14 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Groups;
 
 /// <summary>Transactions of a node that dies between their votes and their end.</summary>
-public sealed class TransactionKeeperTests : IDisposable
+public sealed class TransactionMonitorTests : IDisposable
 {
     private const int Left = 1_000;
 
     private readonly ShardFixture _node = new();
     private readonly Replica _other;
 
-    public TransactionKeeperTests()
+    public TransactionMonitorTests()
     {
         _other = _node.AddGroup(2);
         _node.Run(1_000);

@@ -11,8 +11,8 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// Opens the frozen state of a cut on this replica, and ends it: when its reader is done or silent, or when the disk is nearly full, because
 /// an open cut keeps the store's log from shrinking. Used by the shard's thread only.
 /// </summary>
-/// <remarks>Invariant: no cut stays open without its reader (CutKeeperTests).</remarks>
-internal sealed partial class CutKeeper(Replica replica, ReplicaContext context)
+/// <remarks>Invariant: no cut stays open without its reader (CutMonitorTests).</remarks>
+internal sealed partial class CutMonitor(Replica replica, ReplicaContext context)
 {
     /// <summary>Nanoseconds after which a cut ends that its reader has not kept open. Less would end backups to a slow disk or link.</summary>
     public const long IdleTime = 120_000_000_000;

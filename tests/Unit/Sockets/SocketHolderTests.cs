@@ -7,7 +7,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Sockets;
 
 [Trait(Tier.Name, Tier.Gate)]
-public sealed class SocketKeeperTests
+public sealed class SocketHolderTests
 {
     /// <summary>When the process is killed, the kernel closes the descriptors of this thread first.</summary>
     [SkippableFact]
@@ -21,7 +21,7 @@ public sealed class SocketKeeperTests
         {
             socket.Connect(listener.LocalEndpoint);
             other = listener.AcceptSocket();
-            var isKept = SocketKeeper.TryKeep(socket);
+            var isKept = SocketHolder.TryKeep(socket);
             if (!isKept)
             {
                 other.Dispose();
@@ -35,16 +35,16 @@ public sealed class SocketKeeperTests
         using (other)
         {
             Assert.DoesNotContain(kept, Open("/proc/self/fd"));
-            Assert.Contains(kept, Open($"/proc/self/task/{Keeper()}/fd"));
+            Assert.Contains(kept, Open($"/proc/self/task/{Holder()}/fd"));
             other.Shutdown(SocketShutdown.Send);
             other.ReceiveTimeout = 20_000;
             Assert.Equal(0, other.Receive(new byte[1]));
         }
     }
 
-    private static string Keeper() => Path.GetFileName(Directory.GetDirectories("/proc/self/task").Single(IsKeeper));
+    private static string Holder() => Path.GetFileName(Directory.GetDirectories("/proc/self/task").Single(IsHolder));
 
-    private static bool IsKeeper(string task)
+    private static bool IsHolder(string task)
     {
         try
         {

@@ -16,7 +16,7 @@ namespace RaftKv.Engine.Sockets;
 /// need a descriptor. <see cref="WarmUp"/> runs all of it in advance. The thread also handles no signals: the runtime's signal
 /// handler writes to a descriptor.
 /// </remarks>
-public static unsafe partial class SocketKeeper
+public static unsafe partial class SocketHolder
 {
     private const int MaxSockets = 1024;
     // AF_UNIX, SOCK_SEQPACKET, SOCK_CLOEXEC, SOL_SOCKET, SCM_RIGHTS
@@ -34,7 +34,7 @@ public static unsafe partial class SocketKeeper
     private const ulong SignalsOfTheProcess = 0x7FFFFFFF & ~((1UL << 3) | (1UL << 4) | (1UL << 6) | (1UL << 7) | (1UL << 10));
 
     private static readonly Lock Gate = new();
-    private static int _keeper = -1;
+    private static int _holder = -1;
     private static bool _isTried;
 
     /// <summary>
@@ -48,10 +48,10 @@ public static unsafe partial class SocketKeeper
             if (!_isTried)
             {
                 _isTried = true;
-                _keeper = Start();
+                _holder = Start();
             }
 
-            return _keeper >= 0 && SendToKeeper(_keeper, (int)socket.Handle);
+            return _holder >= 0 && SendToHolder(_holder, (int)socket.Handle);
         }
     }
 
@@ -63,8 +63,8 @@ public static unsafe partial class SocketKeeper
         if (socketpair(LocalFamily, Packets | CloseOnExec, 0, ends) != 0)
             return -1;
         var others = ends[1];
-        new Thread(() => RunKeeper(others)) { IsBackground = true, Name = "raftkv-keeper" }.Start();
-        if (WarmUp(ends[0]) && SendToKeeper(ends[0], -1))
+        new Thread(() => RunHolder(others)) { IsBackground = true, Name = "raftkv-keeper" }.Start();
+        if (WarmUp(ends[0]) && SendToHolder(ends[0], -1))
             return ends[0];
         // Closing this end stops the thread.
         _ = close(ends[0]);
@@ -72,14 +72,14 @@ public static unsafe partial class SocketKeeper
     }
 
     /// <summary>Runs every request once in advance.</summary>
-    private static bool WarmUp(int keeper)
+    private static bool WarmUp(int holder)
     {
         var ends = stackalloc int[2];
         for (var i = 0; i < 2; i++)
         {
             if (socketpair(LocalFamily, Packets | CloseOnExec, 0, ends) != 0)
                 return false;
-            var isKept = SendToKeeper(keeper, ends[0]);
+            var isKept = SendToHolder(holder, ends[0]);
             _ = close(ends[0]);
             _ = close(ends[1]);
             if (!isKept)
@@ -90,7 +90,7 @@ public static unsafe partial class SocketKeeper
     }
 
     /// <summary>Sends a descriptor to the thread, or -1 to make it leave the shared descriptor table. Waits for the answer.</summary>
-    private static bool SendToKeeper(int keeper, int descriptor)
+    private static bool SendToHolder(int holder, int descriptor)
     {
         var word = descriptor >= 0 ? KeepThis : LeaveOthers;
         var part = new Part { Bytes = &word, Length = 1 };
@@ -103,13 +103,13 @@ public static unsafe partial class SocketKeeper
         }
 
         nint sent, received;
-        while ((sent = sendmsg(keeper, &message, NoSignal)) < 0 && Marshal.GetLastPInvokeError() == Interrupted)
+        while ((sent = sendmsg(holder, &message, NoSignal)) < 0 && Marshal.GetLastPInvokeError() == Interrupted)
         {
         }
 
         if (sent != 1)
             return false;
-        while ((received = recv(keeper, &word, 1, 0)) < 0 && Marshal.GetLastPInvokeError() == Interrupted)
+        while ((received = recv(holder, &word, 1, 0)) < 0 && Marshal.GetLastPInvokeError() == Interrupted)
         {
         }
 
@@ -118,7 +118,7 @@ public static unsafe partial class SocketKeeper
 
     // Fully optimized on the first call, so that it is never compiled again.
     [MethodImpl(MethodImplOptions.AggressiveOptimization | MethodImplOptions.NoInlining)]
-    private static void RunKeeper(int queue)
+    private static void RunHolder(int queue)
     {
         var blocked = stackalloc ulong[16];
         new Span<ulong>(blocked, 16).Clear();

@@ -1,18 +1,18 @@
 namespace RaftKv.Engine.Budgets;
 
 /// <summary>
-/// The memory for one stage of requests. A tenant may hold as much as remains free. One reservation at a time is exempt from the limit, so that
+/// The memory for one stage of requests. A tenant may hold as much as remains free. One allotment at a time is exempt from the limit, so that
 /// a request of any legal size runs. Tenants that wait take turns. Thread-safe.
 /// </summary>
 /// <remarks>
-/// Invariant: granted reservations take at most the limit, beside the exempt one (MemoryLaneTests).
-/// Invariant: while a reservation waits, another one has memory and needs no grant to end (MemoryLaneTests).
+/// Invariant: granted allotments take at most the limit, beside the exempt one (MemoryAccountTests).
+/// Invariant: while an allotment waits, another one has memory and needs no grant to end (MemoryAccountTests).
 /// Invariant: a slow client keeps another tenant from the exemption for one turn of <see cref="TurnTime"/> (SlowClientTests).
 /// </remarks>
 /// <param name="limit">Returns the limit, bytes.</param>
-public sealed class MemoryLane(Func<long> limit)
+public sealed class MemoryAccount(Func<long> limit)
 {
-    /// <summary>Reservations up to this size are urgent: see <see cref="Reservation.TryGrow"/>.</summary>
+    /// <summary>Allotments up to this size are urgent: see <see cref="Allotment.TryGrow"/>.</summary>
     private const long ShortBytes = 64 << 10;
 
     /// <summary>The most periods of <see cref="WaitTimeout"/> in one wait.</summary>
@@ -24,12 +24,12 @@ public sealed class MemoryLane(Func<long> limit)
     private readonly Lock _gate = new();
     private readonly Dictionary<string, TenantState> _tenants = new(StringComparer.Ordinal);
 
-    // Tenants with waiting reservations. The one that was served last is at the end.
+    // Tenants with waiting allotments. The one that was served last is at the end.
     private readonly List<TenantState> _turns = [];
 
     // A tenant with deep pipelines comes and goes with each of them, which must allocate nothing.
     private readonly Stack<TenantState> _spare = [];
-    private Reservation? _exempt;
+    private Allotment? _exempt;
     private long _used;
     private volatile bool _isBusy, _isContended;
 
@@ -40,22 +40,22 @@ public sealed class MemoryLane(Func<long> limit)
     /// <summary>True if a long request may have to wait, so that finding its size first is worth a lookup.</summary>
     public bool IsBusy => _isBusy;
 
-    /// <summary>True if any reservation waits.</summary>
+    /// <summary>True if any allotment waits.</summary>
     public bool IsContended => _isContended;
 
     /// <summary>The tenant that holds the exemption; null if it is free.</summary>
     public string? ExemptTenant => Volatile.Read(ref _exempt)?.Tenant;
 
-    /// <summary>Time after which <see cref="Reservation.TryResizeAsync"/> gives up, unless another tenant has its turn.</summary>
+    /// <summary>Time after which <see cref="Allotment.TryResizeAsync"/> gives up, unless another tenant has its turn.</summary>
     public TimeSpan WaitTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
     internal TimeProvider Clock { get; init; } = Ambient.Time;
 
     private long Free => Limit - _used + (_exempt?.Bytes ?? 0);
 
-    /// <summary>Returns an empty reservation.</summary>
-    /// <param name="client">Identifies a connection that has several reservations. It may delay its own requests for any time.</param>
-    public Reservation Begin(string tenant, object? client = null) => new(this, tenant) { Client = client };
+    /// <summary>Returns an empty allotment.</summary>
+    /// <param name="client">Identifies a connection that has several allotments. It may delay its own requests for any time.</param>
+    public Allotment Begin(string tenant, object? client = null) => new(this, tenant) { Client = client };
 
     /// <summary>True if this tenant waits for memory, or another one does although it holds little.</summary>
     public bool HasWaiters(string tenant)
@@ -64,8 +64,8 @@ public sealed class MemoryLane(Func<long> limit)
             return _turns.Exists(t => t.Name == tenant || t.ActiveBytes <= Limit / 4);
     }
 
-    /// <summary>Adds a wait to the times of a reservation that delays others. False if one of them is used up.</summary>
-    private bool TryAddTime(Reservation held, TimeSpan waited)
+    /// <summary>Adds a wait to the times of an allotment that delays others. False if one of them is used up.</summary>
+    private bool TryAddTime(Allotment held, TimeSpan waited)
     {
         // A tenant that holds more waits for its own requests.
         var hasOtherTenant = _turns.Exists(t => t.Name != held.Tenant && t.ActiveBytes <= Limit / 4);
@@ -76,53 +76,53 @@ public sealed class MemoryLane(Func<long> limit)
         return !delaysOthers || (held.UsedShare += waited) < ShareTime;
     }
 
-    private bool TryGrant(Reservation reservation, long bytes, bool isUrgent)
+    private bool TryGrant(Allotment allotment, long bytes, bool isUrgent)
     {
-        var tenant = _tenants.GetValueOrDefault(reservation.Tenant);
-        var others = (tenant?.Bytes ?? 0) - reservation.Bytes;
-        var free = Free - bytes + reservation.Bytes;
-        if (isUrgent && _exempt?.Tenant == reservation.Tenant)
+        var tenant = _tenants.GetValueOrDefault(allotment.Tenant);
+        var others = (tenant?.Bytes ?? 0) - allotment.Bytes;
+        var free = Free - bytes + allotment.Bytes;
+        if (isUrgent && _exempt?.Tenant == allotment.Tenant)
             others -= _exempt.Bytes;
-        if (reservation != _exempt && (others == 0 ? free < 0 : others + bytes > (isUrgent ? 3 : 1) * free))
+        if (allotment != _exempt && (others == 0 ? free < 0 : others + bytes > (isUrgent ? 3 : 1) * free))
         {
-            if (_exempt is not null || tenant?.ActiveBytes - reservation.ActiveBytes > Limit / 4)
+            if (_exempt is not null || tenant?.ActiveBytes - allotment.ActiveBytes > Limit / 4)
                 return false;
-            _exempt = reservation;
+            _exempt = allotment;
         }
 
-        Update(reservation, bytes, isActive: true);
+        Update(allotment, bytes, isActive: true);
         return true;
     }
 
-    /// <summary>Sets the state of a reservation, and the sums that follow from it.</summary>
+    /// <summary>Sets the state of an allotment, and the sums that follow from it.</summary>
     /// <param name="isActive">False if the bytes may stay until another grant. They do not keep their tenant from the exemption.</param>
-    /// <param name="waits">True to put the reservation into its tenant's queue.</param>
-    private void Update(Reservation reservation, long bytes, bool isActive, bool waits = false)
+    /// <param name="waits">True to put the allotment into its tenant's queue.</param>
+    private void Update(Allotment allotment, long bytes, bool isActive, bool waits = false)
     {
-        if (!_tenants.TryGetValue(reservation.Tenant, out var tenant))
+        if (!_tenants.TryGetValue(allotment.Tenant, out var tenant))
         {
             tenant = _spare.TryPop(out var spare) ? spare : new TenantState();
-            tenant.Name = reservation.Tenant;
+            tenant.Name = allotment.Tenant;
             _tenants.Add(tenant.Name, tenant);
         }
 
         var hadWaiting = tenant.Waiting.Count > 0;
-        if (reservation.Place is { } place)
+        if (allotment.Place is { } place)
             tenant.Waiting.Remove(place);
         // A request that has begun goes first, because its end frees memory.
-        reservation.Place = !waits ? null : bytes > 0 ? tenant.Waiting.AddFirst(reservation) : tenant.Waiting.AddLast(reservation);
+        allotment.Place = !waits ? null : bytes > 0 ? tenant.Waiting.AddFirst(allotment) : tenant.Waiting.AddLast(allotment);
         if (waits && !hadWaiting)
             _turns.Add(tenant);
         else if (hadWaiting && tenant.Waiting.Count == 0)
             _turns.Remove(tenant);
 
         var active = isActive ? bytes : 0;
-        _used += bytes - reservation.Bytes;
-        tenant.Bytes += bytes - reservation.Bytes;
-        tenant.ActiveBytes += active - reservation.ActiveBytes;
-        (reservation.Bytes, reservation.ActiveBytes) = (bytes, active);
+        _used += bytes - allotment.Bytes;
+        tenant.Bytes += bytes - allotment.Bytes;
+        tenant.ActiveBytes += active - allotment.ActiveBytes;
+        (allotment.Bytes, allotment.ActiveBytes) = (bytes, active);
         if (bytes == 0)
-            reservation.UsedTurn = reservation.UsedShare = TimeSpan.Zero;
+            allotment.UsedTurn = allotment.UsedShare = TimeSpan.Zero;
         if (tenant is { Bytes: 0, Waiting.Count: 0 } && _tenants.Remove(tenant.Name))
             _spare.Push(tenant);
         _isContended = _turns.Count > 0;
@@ -145,7 +145,7 @@ public sealed class MemoryLane(Func<long> limit)
     {
         lock (_gate)
         {
-            // An exempt reservation that fits now makes way for the next one.
+            // An exempt allotment that fits now makes way for the next one.
             if (_exempt is not null && (_exempt.Bytes == 0 || _used <= Limit / 8 * 7))
             {
                 EndTurn(_tenants.GetValueOrDefault(_exempt.Tenant));
@@ -166,12 +166,12 @@ public sealed class MemoryLane(Func<long> limit)
         }
     }
 
-    /// <summary>The memory of one request in a lane. Each size is the new total, in bytes. It cannot grow after its disposal.</summary>
-    public sealed class Reservation(MemoryLane lane, string tenant) : IDisposable
+    /// <summary>The memory of one request in an account. Each size is the new total, in bytes. It cannot grow after its disposal.</summary>
+    public sealed class Allotment(MemoryAccount account, string tenant) : IDisposable
     {
         private bool _isDisposed;
 
-        public MemoryLane Lane => lane;
+        public MemoryAccount Account => account;
 
         public string Tenant { get; private set; } = tenant;
 
@@ -179,18 +179,18 @@ public sealed class MemoryLane(Func<long> limit)
 
         public bool IsWaiting => Place is not null;
 
-        /// <summary>False if the request holds another lane's exemption, and so must give up after one <see cref="WaitTimeout"/>.</summary>
+        /// <summary>False if the request holds another account's exemption, and so must give up after one <see cref="WaitTimeout"/>.</summary>
         public bool WaitsForTurns { get; set; } = true;
 
-        public bool IsExempt => Volatile.Read(ref lane._exempt) == this;
+        public bool IsExempt => Volatile.Read(ref account._exempt) == this;
 
         /// <summary>True if it waits, and the end of another tenant's exemption would not end the wait.</summary>
         public bool WaitsForOwnTenant
         {
             get
             {
-                lock (lane._gate)
-                    return IsWaiting && (lane.ExemptTenant == Tenant || lane._tenants[Tenant].ActiveBytes > lane.Limit / 4);
+                lock (account._gate)
+                    return IsWaiting && (account.ExemptTenant == Tenant || account._tenants[Tenant].ActiveBytes > account.Limit / 4);
             }
         }
 
@@ -202,20 +202,20 @@ public sealed class MemoryLane(Func<long> limit)
 
         internal long ActiveBytes { get; set; }
 
-        internal LinkedListNode<Reservation>? Place { get; set; }
+        internal LinkedListNode<Allotment>? Place { get; set; }
 
         internal (long Bytes, Action Wake) Wanted { get; private set; }
 
         /// <summary>
-        /// The rule for slow clients on all ports. Counts time in which the node has waited for this reservation's client, if other clients
+        /// The rule for slow clients on all ports. Counts time in which the node has waited for this allotment's client, if other clients
         /// wait for its memory. False if the client has used up its time, and has to be disconnected.
         /// </summary>
         public bool TryCharge(TimeSpan waited)
         {
-            if (!lane._isContended)
+            if (!account._isContended)
                 return true;
-            lock (lane._gate)
-                return Bytes == 0 || IsWaiting || lane.TryAddTime(this, waited);
+            lock (account._gate)
+                return Bytes == 0 || IsWaiting || account.TryAddTime(this, waited);
         }
 
         /// <summary>Grows without waiting. False if there is no room, or earlier requests of the tenant wait.</summary>
@@ -223,25 +223,25 @@ public sealed class MemoryLane(Func<long> limit)
         public bool TryGrow(long bytes, bool isUrgent = false)
         {
             isUrgent |= bytes <= ShortBytes;
-            lock (lane._gate)
+            lock (account._gate)
             {
-                var hasTurn = isUrgent || Bytes > 0 || lane._tenants.GetValueOrDefault(Tenant) is not { Waiting.Count: > 0 };
-                return !_isDisposed && (bytes <= Bytes || (hasTurn && !IsWaiting && lane.TryGrant(this, bytes, isUrgent)));
+                var hasTurn = isUrgent || Bytes > 0 || account._tenants.GetValueOrDefault(Tenant) is not { Waiting.Count: > 0 };
+                return !_isDisposed && (bytes <= Bytes || (hasTurn && !IsWaiting && account.TryGrant(this, bytes, isUrgent)));
             }
         }
 
         /// <summary>Grows for optional work, such as a request behind another one of its connection. Such work only gets spare memory.</summary>
         public bool TryGrowAhead(long bytes)
         {
-            lock (lane._gate)
+            lock (account._gate)
             {
                 var more = bytes - Bytes;
                 if (more <= 0)
                     return true;
-                var own = lane._tenants.GetValueOrDefault(Tenant);
-                if (_isDisposed || own?.Waiting.Count > 0 || (own?.Bytes ?? 0) + more > (lane.Free - more) / 3)
+                var own = account._tenants.GetValueOrDefault(Tenant);
+                if (_isDisposed || own?.Waiting.Count > 0 || (own?.Bytes ?? 0) + more > (account.Free - more) / 3)
                     return false;
-                lane.Update(this, bytes, isActive: this == lane._exempt);
+                account.Update(this, bytes, isActive: this == account._exempt);
                 return true;
             }
         }
@@ -250,17 +250,17 @@ public sealed class MemoryLane(Func<long> limit)
         /// <param name="wake">Called on any thread after the grant, perhaps before this method returns. Must not block or throw.</param>
         public bool GrowOrWait(long bytes, Action wake)
         {
-            lock (lane._gate)
+            lock (account._gate)
             {
                 if (_isDisposed || IsWaiting)
                     return false;
                 if (TryGrow(bytes))
                     return true;
                 Wanted = (bytes, wake);
-                lane.Update(this, Bytes, isActive: false, waits: true);
+                account.Update(this, Bytes, isActive: false, waits: true);
             }
 
-            lane.GrantWaiting();
+            account.GrantWaiting();
             return false;
         }
 
@@ -274,7 +274,7 @@ public sealed class MemoryLane(Func<long> limit)
                 // The turns of other tenants are short, but several can follow each other.
                 for (var waits = 0; IsWaiting && waits < MaxWaits && (waits == 0 || (WaitsForTurns && !WaitsForOwnTenant)); waits++)
                 {
-                    await granted.Task.WaitAsync(lane.WaitTimeout, lane.Clock, cancellationToken)
+                    await granted.Task.WaitAsync(account.WaitTimeout, account.Clock, cancellationToken)
                         .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 }
             }
@@ -288,14 +288,14 @@ public sealed class MemoryLane(Func<long> limit)
         /// <summary>Ends a wait, and keeps at most this size.</summary>
         public void Shrink(long bytes)
         {
-            lock (lane._gate)
+            lock (account._gate)
             {
                 if (bytes >= Bytes && !IsWaiting)
                     return;
-                lane.Update(this, Math.Min(bytes, Bytes), isActive: ActiveBytes > 0 || IsWaiting);
+                account.Update(this, Math.Min(bytes, Bytes), isActive: ActiveBytes > 0 || IsWaiting);
             }
 
-            lane.GrantWaiting();
+            account.GrantWaiting();
         }
 
         /// <summary>Passes the bytes to a tenant that was not known before. False if that tenant has its share already.</summary>
@@ -303,17 +303,17 @@ public sealed class MemoryLane(Func<long> limit)
         {
             if (owner == Tenant)
                 return true;
-            lock (lane._gate)
+            lock (account._gate)
             {
                 var bytes = Bytes;
-                if (lane._tenants.GetValueOrDefault(owner) is { ActiveBytes: > 0 } own && own.Bytes + bytes > lane.Free)
+                if (account._tenants.GetValueOrDefault(owner) is { ActiveBytes: > 0 } own && own.Bytes + bytes > account.Free)
                     return false;
-                lane.Update(this, 0, isActive: true);
+                account.Update(this, 0, isActive: true);
                 Tenant = owner;
-                lane.Update(this, bytes, isActive: true);
+                account.Update(this, bytes, isActive: true);
             }
 
-            lane.GrantWaiting();
+            account.GrantWaiting();
             return true;
         }
 
@@ -332,6 +332,6 @@ public sealed class MemoryLane(Func<long> limit)
 
         public long ActiveBytes { get; set; }
 
-        public LinkedList<Reservation> Waiting { get; } = new();
+        public LinkedList<Allotment> Waiting { get; } = new();
     }
 }

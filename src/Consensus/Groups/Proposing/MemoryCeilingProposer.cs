@@ -12,7 +12,7 @@ namespace RaftKv.Consensus.Groups.Proposing;
 /// Keeps a group's <see cref="MemoryCeiling"/> at the free memory of its leader. It proposes a change only before a command that needs it, so
 /// idle groups stay idle. Used by the shard's thread only.
 /// </summary>
-internal sealed class MemoryCeilingKeeper(RaftCore core, StateMachine machine, MemoryBudget budget)
+internal sealed class MemoryCeilingProposer(RaftCore core, StateMachine machine, MemoryBudget budget)
 {
     /// <summary>A smaller change of the free memory is not worth an entry.</summary>
     private const long Tolerance = 4 << 20;

@@ -11,12 +11,12 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// </summary>
 /// <remarks>
 /// Invariant: within seconds a group ends and forgets the transactions of a node that died under load
-/// (TransactionKeeperTests).
+/// (TransactionMonitorTests).
 /// Invariant: a request waits only for transactions that were there when it came. Waiting requests are retried in the
 /// order of their age. Reads are retried between the end of one transaction and the start of the next
 /// (TransactionWaitTests).
 /// </remarks>
-internal sealed class TransactionKeeper(Replica replica, ShardContext context)
+internal sealed class TransactionMonitor(Replica replica, ShardContext context)
 {
     /// <summary>
     /// Nanoseconds after which a prepared transaction is recovered. Its coordinator learns the outcome when it asks.

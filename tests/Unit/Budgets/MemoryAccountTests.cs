@@ -3,11 +3,11 @@ using Xunit;
 
 namespace RaftKv.Tests.Unit.Budgets;
 
-public sealed class MemoryLaneTests
+public sealed class MemoryAccountTests
 {
     private const long Mebibyte = 1 << 20, Limit = 16 * Mebibyte;
 
-    private readonly MemoryLane _lane = new(static () => Limit) { WaitTimeout = TimeSpan.Zero };
+    private readonly MemoryAccount _account = new(static () => Limit) { WaitTimeout = TimeSpan.Zero };
 
     /// <summary>The model learns of a grant only as a request does. Requests grow while they hold memory, and some work ahead.</summary>
     [Fact]
@@ -17,13 +17,13 @@ public sealed class MemoryLaneTests
         {
             var random = new Random(seed);
             var tenants = random.Next(1, 12);
-            Dictionary<MemoryLane.Reservation, long> sizes = [];
-            List<MemoryLane.Reservation> running = [], waiting = [], ahead = [];
+            Dictionary<MemoryAccount.Allotment, long> sizes = [];
+            List<MemoryAccount.Allotment> running = [], waiting = [], ahead = [];
             for (var step = 0; step < 300 || running.Count > 0; step++)
             {
                 var bytes = random.NextInt64(1, 1L << random.Next(12, 27));
                 var some = running.Count == 0 ? null : running[random.Next(running.Count)];
-                var fresh = _lane.Begin($"t{random.Next(tenants)}");
+                var fresh = _account.Begin($"t{random.Next(tenants)}");
                 switch (step < 300 ? random.Next(8) : 0)
                 {
                     case 0 or 1 when some is not null:
@@ -47,15 +47,15 @@ public sealed class MemoryLaneTests
                         break;
                 }
 
-                Assert.True(sizes.Values.Sum() == _lane.Used, $"seed {seed}: the sum is wrong");
-                Assert.True(_lane.Used - sizes.Values.DefaultIfEmpty().Max() <= Limit, $"seed {seed}: the limit is exceeded");
+                Assert.True(sizes.Values.Sum() == _account.Used, $"seed {seed}: the sum is wrong");
+                Assert.True(_account.Used - sizes.Values.DefaultIfEmpty().Max() <= Limit, $"seed {seed}: the limit is exceeded");
                 Assert.True(waiting.Count == 0 || running.Count > 0, $"seed {seed}: all requests wait");
             }
 
             ahead.ForEach(End);
-            Assert.Equal(0, _lane.Used);
+            Assert.Equal(0, _account.Used);
 
-            void Grow(MemoryLane.Reservation request, long bytes)
+            void Grow(MemoryAccount.Allotment request, long bytes)
             {
                 running.Remove(request);
                 waiting.Add(request);
@@ -70,7 +70,7 @@ public sealed class MemoryLaneTests
                 }
             }
 
-            void End(MemoryLane.Reservation request)
+            void End(MemoryAccount.Allotment request)
             {
                 running.Remove(request);
                 waiting.Remove(request);
@@ -84,11 +84,11 @@ public sealed class MemoryLaneTests
     public void Tenants_take_turns_and_each_keeps_its_order()
     {
         var order = new List<string>();
-        using var first = _lane.Begin("a");
+        using var first = _account.Begin("a");
         Assert.True(first.TryGrow(2 * Limit));
         foreach (var name in "a1 a2 a3 b1 b2 c1".Split(' '))
         {
-            var request = _lane.Begin(name[..1]);
+            var request = _account.Begin(name[..1]);
             request.GrowOrWait(2 * Limit, () =>
             {
                 order.Add(name);
@@ -107,21 +107,21 @@ public sealed class MemoryLaneTests
     public void A_stalled_tenant_leaves_room_for_others_and_for_its_own_short_requests(int mebibytes)
     {
         for (var i = 0; i < 100; i++)
-            _lane.Begin("stalled").GrowOrWait(mebibytes * Mebibyte, static () => { });
-        Assert.True(_lane.Begin("stalled").TryGrow(10_000));
-        Assert.True(_lane.Begin("other").TryGrow(Limit / 4));
+            _account.Begin("stalled").GrowOrWait(mebibytes * Mebibyte, static () => { });
+        Assert.True(_account.Begin("stalled").TryGrow(10_000));
+        Assert.True(_account.Begin("other").TryGrow(Limit / 4));
     }
 
     [Fact]
     public async Task A_request_that_gives_up_gets_nothing_later()
     {
-        using var first = _lane.Begin("a");
-        using var second = _lane.Begin("a");
+        using var first = _account.Begin("a");
+        using var second = _account.Begin("a");
         Assert.True(await first.TryResizeAsync(Limit, default));
         Assert.False(await second.TryResizeAsync(Limit, default));
         first.Dispose();
         Assert.False(first.TryGrow(1));
-        Assert.Equal(0, _lane.Used);
+        Assert.Equal(0, _account.Used);
     }
 
     [Fact]
@@ -136,7 +136,7 @@ public sealed class MemoryLaneTests
     }
 
     [Fact]
-    public void The_lanes_follow_the_budget_and_its_data()
+    public void The_accounts_follow_the_budget_and_its_data()
     {
         var budget = new MemoryBudget(static () => 100 * Mebibyte, shards: 1);
         Assert.Equal(20 * Mebibyte, budget.Requests.Input.Limit);

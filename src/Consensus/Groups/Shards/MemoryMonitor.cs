@@ -10,7 +10,7 @@ namespace RaftKv.Consensus.Groups.Shards;
 /// Reports the memory of a shard to the node's budget, and fits the shard's caches into the memory that is left. The first shard also tells
 /// the peers and the operator of a shortage. Used by the shard's thread.
 /// </summary>
-internal sealed partial class MemoryKeeper(int shard, ReplicaContext context, IStateStore store, ClockExchange reports, ILogger logger)
+internal sealed partial class MemoryMonitor(int shard, ReplicaContext context, IStateStore store, ClockExchange reports, ILogger logger)
 {
     /// <summary>Nanoseconds between two measurements, and the same for an idle shard on a node with enough memory.</summary>
     private const long Interval = 50_000_000, IdleInterval = 1_000_000_000;
