@@ -51,7 +51,7 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
     public bool IsMeasured { get; init; } = true;
 
     /// <summary>A monotonic clock.</summary>
-    public Func<long> Milliseconds { get; init; } = static () => Environment.TickCount64;
+    public Func<long> Milliseconds { get; init; } = static () => (long)Ambient.Time.GetElapsedTime(0).TotalMilliseconds;
 
     /// <summary>Returns the memory for a new node. A simulated node has a process of its own, and measures nothing of the real one.</summary>
     public static ProcessMemory For(RaftKvOptions options) => Ambient.Simulator is not null

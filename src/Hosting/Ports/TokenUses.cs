@@ -23,6 +23,7 @@ internal sealed class TokenUses(TenantTokens? stored, AdministratorToken? config
     private const int ConcurrentReads = 64;
 
     private readonly ConcurrentDictionary<Use, bool> _uses = new();
+    private int _begun;
     private Task _reading = Task.CompletedTask;
     private ulong? _checked;
     private int _checks;
@@ -129,6 +130,8 @@ internal sealed class TokenUses(TenantTokens? stored, AdministratorToken? config
     /// <summary>One connection or request.</summary>
     internal sealed class Use(TokenUses all, TokenGrant grant, Action end) : IDisposable
     {
+        private readonly int _number = Interlocked.Increment(ref all._begun);
+
         public TokenGrant Grant => grant;
 
         /// <summary>True for a token of the catalogue.</summary>
@@ -160,6 +163,9 @@ internal sealed class TokenUses(TenantTokens? stored, AdministratorToken? config
                 // The request has ended meanwhile. An exception would stop the host.
             }
         }
+
+        /// <summary>Decides the order in which uses are checked, which must be the same in each run of a simulation.</summary>
+        public override int GetHashCode() => _number;
 
         public void Dispose() => all._uses.TryRemove(this, out _);
     }

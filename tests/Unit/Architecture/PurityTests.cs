@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using RaftKv.Engine;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Architecture;
@@ -9,7 +10,10 @@ namespace RaftKv.Tests.Unit.Architecture;
 public partial class PurityTests
 {
     private static readonly string[] Deterministic =
-        ["src/Consensus/Raft", "src/Consensus/Placement", "src/Engine/State", "src/Consensus/Groups", "src/Engine/Wal", "src/Engine/Store"];
+    [
+        "src/Consensus/Raft", "src/Consensus/Placement", "src/Engine/State", "src/Consensus/Groups", "src/Engine/Wal", "src/Engine/Store",
+        "src/Hosting", "src/Caching", "src/Testing",
+    ];
 
     // Files without the analyzer, each with the banned symbols that it may use. This test bans the other symbols there.
     private static readonly Dictionary<string, string[]> Exceptions = new()
@@ -52,6 +56,13 @@ public partial class PurityTests
         ["src/Engine/Store/Faster/ReaderPool.cs"] = ["Interlocked"],
         ["src/Engine/Store/Faster/FasterOpenCommand.cs"] = ["Interlocked"],
         ["src/Engine/Store/Faster/SnapshotTickets.cs"] = ["Lock"],
+        ["src/Hosting/Requests/ManagedHeap.cs"] = ["Thread", "TickCount64"],
+        ["src/Hosting/Requests/NextCaller.cs"] = ["Thread", "ValueTask", "Interlocked"],
+        ["src/Hosting/Requests/PendingOperation.cs"] = ["Stopwatch", "ValueTask", "Interlocked"],
+        ["src/Hosting/Requests/RequestMetrics.cs"] = ["Stopwatch", "DateTime", "Random"],
+        ["src/Hosting/Remote/Port/PortOperation.cs"] = ["Stopwatch", "Interlocked"],
+        ["src/Hosting/Node/WarmUp/RecoveryWarmUp.cs"] = ["Task"],
+        ["src/Hosting/Node/WarmUp/WarmUp.cs"] = ["Task"],
     };
 
     [Theory]
@@ -61,6 +72,9 @@ public partial class PurityTests
     [InlineData("src/Consensus/Groups")]
     [InlineData("src/Engine/Wal")]
     [InlineData("src/Engine/Store")]
+    [InlineData("src/Hosting")]
+    [InlineData("src/Caching")]
+    [InlineData("src/Testing")]
     public void Banned_symbols_are_errors_in_deterministic_code(string folder) => Assert.True(IsErrorIn(SourceTree.Read(".editorconfig"), folder));
 
     [Fact]
@@ -85,13 +99,16 @@ public partial class PurityTests
         Assert.Contains(symbol, SourceTree.Read("src/BannedSymbols.txt"), StringComparison.Ordinal);
 
     [Theory]
-    [InlineData("src/Engine/RaftKv.Engine.csproj")]
-    [InlineData("src/Consensus/RaftKv.Consensus.csproj")]
-    public void The_analyzer_gets_the_list_of_banned_symbols(string project)
+    [InlineData("src/Engine/RaftKv.Engine.csproj", "BannedSymbols.txt")]
+    [InlineData("src/Consensus/RaftKv.Consensus.csproj", "BannedSymbols.txt")]
+    [InlineData("src/Hosting/RaftKv.Hosting.csproj", "BannedSymbols.Ambient.txt")]
+    [InlineData("src/Caching/RaftKv.Caching.csproj", "BannedSymbols.Ambient.txt")]
+    [InlineData("src/Testing/RaftKv.Testing.csproj", "BannedSymbols.Ambient.txt")]
+    public void The_analyzer_gets_the_list_of_banned_symbols(string project, string list)
     {
         var text = SourceTree.Read(project);
         Assert.Contains("Microsoft.CodeAnalysis.BannedApiAnalyzers", text, StringComparison.Ordinal);
-        Assert.Contains("<AdditionalFiles Include=\"../BannedSymbols.txt\"", text, StringComparison.Ordinal);
+        Assert.Contains($"<AdditionalFiles Include=\"../{list}\"", text, StringComparison.Ordinal);
     }
 
     [Fact]
