@@ -78,7 +78,7 @@ public sealed class TestCluster : IAsyncDisposable
         }
     }
 
-    /// <summary>Starts a cluster and waits until every node serves requests.</summary>
+    /// <summary>Starts a cluster and waits until every node serves requests, and the replicas are in their final places.</summary>
     /// <param name="nodes">Number of nodes, from 1 to 7. One is enough for most tests, and three to test failures.</param>
     /// <param name="configure">Changes options of each node, such as <see cref="RaftKvOptions.RequestTimeout"/>. Names, members and
     /// directories are those of the test cluster.</param>
@@ -128,6 +128,7 @@ public sealed class TestCluster : IAsyncDisposable
         {
             await Task.WhenAll(cluster.Nodes.Select(n => n.StartAsync())).ConfigureAwait(false);
             await Task.WhenAll(cluster.Nodes.SelectMany(n => n.Node.Runtime.Views.Select(v => n.CommitAsync(v.Group)))).ConfigureAwait(false);
+            await cluster.SettleAsync().ConfigureAwait(false);
             return cluster;
         }
         catch
@@ -150,6 +151,14 @@ public sealed class TestCluster : IAsyncDisposable
             throw new InvalidOperationException(
                 $"The replicas of group {group} have different states. The code of a command has to write the same on every node: no clock, random "
                 + "number or setting, and no order of a HashSet or Dictionary.");
+    }
+
+    /// <summary>Some options keep a node from becoming ready. Such a cluster is returned as it is.</summary>
+    private async Task SettleAsync()
+    {
+        List<RaftKvNode> nodes = [.. Nodes.Select(n => n.Node)];
+        for (var began = Ambient.Time.GetTimestamp(); !Settling.IsSettled(nodes) && Ambient.Time.GetElapsedTime(began) < MaxElection;)
+            await Task.Delay(TimeSpan.FromMilliseconds(1), Ambient.Time).ConfigureAwait(false);
     }
 
     private TestNode? FindLeader() =>

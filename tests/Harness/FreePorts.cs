@@ -1,5 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
+using RaftKv.Engine;
+using RaftKv.Tests.Harness.Scheduling;
 
 namespace RaftKv.Tests.Harness;
 
@@ -22,6 +24,8 @@ public static class FreePorts
     /// <exception cref="InvalidOperationException">All blocks have an owner.</exception>
     public static int Take()
     {
+        if (Ambient.Simulator is Simulator simulator)
+            return simulator.Network.TakePort();
         lock (Owned)
         {
             while (true)

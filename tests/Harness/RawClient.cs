@@ -16,9 +16,6 @@ public sealed record RawAnswer(OperationStatus Status, ResultStatus? Result, str
 /// <summary>A connection to a node's port for clients that sends any bytes, and repeats nothing.</summary>
 public sealed class RawClient : IFrameChannel, IDisposable
 {
-    /// <summary>A wait that has not ended after this time never will.</summary>
-    public static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
-
     private readonly Lock _gate = new();
     private readonly ConcurrentDictionary<ulong, TaskCompletionSource<RawAnswer>> _awaited = new();
     private readonly Dictionary<uint, (ulong Session, ulong Sequence)> _sessions = [];
@@ -47,14 +44,14 @@ public sealed class RawClient : IFrameChannel, IDisposable
     /// <summary>True as soon as the node has decided to close the connection. <see cref="Closed"/> follows on another thread.</summary>
     public bool IsClosedByNode { get; private set; }
 
-    public Task Closed => _closed.Task.WaitAsync(Patience);
+    public Task Closed => _closed.Task.WaitAsync(Wait.Patience);
 
     /// <summary>Returns after the node has welcomed or dismissed the client.</summary>
     public static async Task<RawClient> ConnectAsync(RaftKvNode node, string tenant, string token)
     {
         var client = new RawClient(node) { Tenant = tenant, Route = (await ListRoutesAsync(node, tenant))[0] };
         new ClientHello("raw", tenant, token).SendTo(client);
-        await client._greeted.Task.WaitAsync(Patience);
+        await client._greeted.Task.WaitAsync(Wait.Patience);
         return client;
     }
 
@@ -63,7 +60,7 @@ public sealed class RawClient : IFrameChannel, IDisposable
     {
         using var client = new RawClient(port);
         new ClientHello("raw", tenant, token).SendTo(client);
-        await client._greeted.Task.WaitAsync(Patience);
+        await client._greeted.Task.WaitAsync(Wait.Patience);
         return client.Goodbye;
     }
 
@@ -190,6 +187,6 @@ public sealed class RawClient : IFrameChannel, IDisposable
             Id = _lastId, Type = type, HasDates = Route != PartitionRoute.Catalogue, TimeoutMilliseconds = milliseconds, Group = Route.Group,
             Tenant = Encoding.UTF8.GetBytes(Tenant), Command = command,
         }.SendTo(this);
-        return answer.Task.WaitAsync(Patience);
+        return answer.Task.WaitAsync(Wait.Patience);
     }
 }

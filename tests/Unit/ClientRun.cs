@@ -1,6 +1,10 @@
 using System.Reflection;
+using RaftKv.Consensus.Groups.Clock;
+using RaftKv.Engine;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Remote;
 using RaftKv.Testing;
+using RaftKv.Testing.Machines;
 using RaftKv.Tests.Unit;
 using Xunit;
 using Xunit.Sdk;
@@ -25,17 +29,18 @@ internal sealed class ClientRun : IAsyncDisposable
     /// <summary>Returns a client with the node's name, which connects to all nodes in memory.</summary>
     public RaftKvClient ClientFor(TestNode node) => GetOrAdd(node, () => node.Cluster.CreateClient(o => o.Name = node.Name));
 
-    /// <summary>Returns a client with the node's name, which connects to that node through a socket.</summary>
+    /// <summary>Returns a client with the node's name, which connects to that node through a socket; in a simulation, in memory.</summary>
     public RaftKvClient ClientFor(RaftKvNode node) => GetOrAdd(node, () =>
     {
         node.Running.Clients.Tokens.Configure(TestDialler.AdministratorToken);
-        return new(new()
+        var options = new RaftKvClientOptions
         {
-            Addresses = node.Running.ClientListener!.EndPoint.ToString(),
+            Addresses = node.Running.ClientListener?.EndPoint.ToString() ?? "memory",
             Token = TestDialler.AdministratorToken,
             Name = node.Name,
             RequestTimeout = node.Options.RequestTimeout,
-        });
+        };
+        return Ambient.Simulator is null ? new(options) : new(options.CheckAndCopy(), null, new NodeDialler(node), MonotonicClock.Current, new());
     });
 
     /// <summary>Returns the client of a new node, for a test whose first run has only an executor in memory.</summary>
@@ -45,7 +50,7 @@ internal sealed class ClientRun : IAsyncDisposable
         {
             (o.Groups, o.RequestTimeout) = (3, TimeSpan.FromMinutes(1));
             configure?.Invoke(o);
-        })).GetAwaiter().GetResult();
+        })).ForBlocking().GetAwaiter().GetResult();
         lock (_clients)
             _clusters.Add(cluster);
         return ClientFor(cluster.Nodes[0]);
@@ -63,6 +68,18 @@ internal sealed class ClientRun : IAsyncDisposable
     {
         lock (_clients)
             return _clients.TryGetValue(node, out var client) ? client : _clients[node] = create();
+    }
+
+    private sealed class NodeDialler(RaftKvNode node) : INodeDialler
+    {
+        public Task<IReadOnlyList<string>> ResolveAsync(CancellationToken cancellationToken) => Task.FromResult<IReadOnlyList<string>>([node.Name]);
+
+        public Task<IFrameChannel> ConnectAsync(string address, CancellationToken cancellationToken)
+        {
+            var (client, served) = MemoryChannel.Connect(static () => false);
+            node.Running.Clients.Accept(served, "memory");
+            return Task.FromResult<IFrameChannel>(client);
+        }
     }
 
     /// <summary>Fails a second run that has only repeated the first one.</summary>

@@ -1,6 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Threading.Channels;
-using RaftKv.Engine;
 
 namespace RaftKv.Tests.Harness.Scheduling;
 
@@ -10,21 +9,7 @@ internal sealed class EventChannel<T> : Channel<T>
     public EventChannel(Channel<T> inner) => (Reader, Writer) = (new EventReader(inner.Reader), new EventWriter(inner.Writer));
 
     /// <summary>A channel posts the continuation to the context of the await, if there is one.</summary>
-    private static ValueTask<bool> AwaitAsEventAsync(ValueTask<bool> wait)
-    {
-        var outer = SynchronizationContext.Current;
-        SynchronizationContext.SetSynchronizationContext(new EventContext(Ambient.Simulator!));
-        var waiting = AwaitAsync();
-        SynchronizationContext.SetSynchronizationContext(outer);
-        return new(waiting);
-
-        async Task<bool> AwaitAsync() => await wait.ConfigureAwait(true);
-    }
-
-    private sealed class EventContext(ISimulator simulator) : SynchronizationContext
-    {
-        public override void Post(SendOrPostCallback d, object? state) => simulator.Post(() => d(state));
-    }
+    private static ValueTask<bool> AwaitAsEventAsync(ValueTask<bool> wait) => new(EventContext.RunAsync(async () => await wait));
 
     private sealed class EventReader(ChannelReader<T> inner) : ChannelReader<T>
     {

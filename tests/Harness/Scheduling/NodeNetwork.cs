@@ -16,6 +16,10 @@ internal sealed class NodeNetwork(Scheduler scheduler, SeededRandom random)
 
     private readonly Dictionary<string, Endpoint> _nodes = [];
     private readonly HashSet<string> _isolated = [];
+    private int _lastPort = 7000;
+
+    /// <summary>Returns a port that no node of this network has.</summary>
+    public int TakePort() => ++_lastPort;
 
     public ITransport Bind(string address, HandshakeRules rules, ITransportHandler handler) =>
         _nodes.GetValueOrDefault(address) is { IsListening: true }

@@ -14,6 +14,9 @@ internal sealed class Scheduler
     /// <summary>Limits the work of the run.</summary>
     public WorkLimit Work { get; }
 
+    /// <summary>Checks the thread that adds an event. The events of other threads are dropped.</summary>
+    public Func<bool> IsOwnThread { get; init; } = static () => true;
+
     /// <summary>Nanoseconds since the start of the run. Machines see their own clocks instead.</summary>
     public long Now { get; private set; }
 
@@ -24,7 +27,11 @@ internal sealed class Scheduler
     public ulong Hash { get; private set; } = 0xCBF29CE484222325;
 
     /// <summary>Runs an action after a delay.</summary>
-    public void After(long delay, Action action) => _queue.Enqueue(action, (Now + delay, ++_order));
+    public void After(long delay, Action action)
+    {
+        if (IsOwnThread())
+            _queue.Enqueue(action, (Now + delay, ++_order));
+    }
 
     /// <summary>Waits in simulated time.</summary>
     public Task SleepAsync(long time)

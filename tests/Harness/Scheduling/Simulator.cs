@@ -12,7 +12,7 @@ namespace RaftKv.Tests.Harness.Scheduling;
 /// <summary>Runs asynchronous code, and the whole nodes that it starts, as the events of a <see cref="Scheduler"/> on one thread.</summary>
 /// <remarks>
 /// Invariant: one seed gives one history (<c>WholeClusterTests</c>).
-/// Invariant: a run fails if its code continues on the thread pool, or never ends (<c>SimulatorTests</c>).
+/// Invariant: a run fails if its code continues on another thread, or never ends (<c>SimulatorTests</c>).
 /// </remarks>
 internal sealed class Simulator : INodeSimulator
 {
@@ -31,6 +31,7 @@ internal sealed class Simulator : INodeSimulator
 
     public Simulator(ulong seed)
     {
+        Scheduler = new Scheduler { IsOwnThread = CheckThread };
         _delays = Randomness.Fork(seed, "delays");
         _clock = new MachineClock(Scheduler, driftPerMillion: 0);
         _clock.Restart(origin: 86_400 * Second);
@@ -39,7 +40,7 @@ internal sealed class Simulator : INodeSimulator
         Network = new NodeNetwork(Scheduler, Randomness.Fork(seed, "network"));
     }
 
-    public Scheduler Scheduler { get; } = new();
+    public Scheduler Scheduler { get; }
 
     public NodeNetwork Network { get; }
 
@@ -106,7 +107,7 @@ internal sealed class Simulator : INodeSimulator
             _root = ExecutionContext.Capture()!;
             code().ForBlocking().GetAwaiter().GetResult();
         }));
-        Record(() => _drivers.ForEach(driver => driver.StopCommands()));
+        Record(() => Ambient.Run(this, () => _drivers.ForEach(driver => driver.StopCommands())));
         End();
     }
 
@@ -132,10 +133,13 @@ internal sealed class Simulator : INodeSimulator
         }
     }
 
-    private void CheckThread()
+    private bool CheckThread()
     {
-        if (Thread.CurrentThread.IsThreadPoolThread && !_ended.Task.IsCompleted)
-            Fail(new SimulationViolationException($"code of the simulation runs on the thread pool; use Ambient instead:\n{new StackTrace()}"));
+        if (Ambient.Simulator == this)
+            return true;
+        if (!_ended.Task.IsCompleted)
+            Fail(new SimulationViolationException($"code of the simulation runs on another thread; use Ambient instead:\n{new StackTrace()}"));
+        return false;
     }
 
     private void Fail(Exception failure)

@@ -120,7 +120,7 @@ internal class SteppedDriver(Scheduler scheduler, MachineClock clock, SeededRand
             _suspended.Add(action);
     });
 
-    protected virtual long DrawSyncTime() => random.Time(100 * Microsecond, 400 * Microsecond);
+    protected virtual long DrawSyncTime() => random.Time(200 * Microsecond, 2 * Millisecond);
 
     protected virtual void RunTurn(Shard shard) => shard.RunTurn();
 

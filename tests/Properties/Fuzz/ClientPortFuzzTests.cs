@@ -32,7 +32,7 @@ public sealed class ClientPortFuzzTests : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        _cluster = await TestCluster.StartAsync(2, o => o.RequestTimeout = RawClient.Patience);
+        _cluster = await TestCluster.StartAsync(2, o => o.RequestTimeout = Wait.Patience);
         await _cluster.Tenant.PutAsync("k1", Secret);
         await Node.Tenants.CreateAsync("a", new() { Partitions = 2 });
         await Node.Tenants.MoveAsync("a", 0, 1);
@@ -83,7 +83,7 @@ public sealed class ClientPortFuzzTests : IAsyncLifetime
         await AssertUnharmedAsync();
         using var backup = new MemoryStream();
         await Node.BackupAsync(backup);
-        await using var restored = await TestCluster.StartAsync(1, o => o.RequestTimeout = RawClient.Patience);
+        await using var restored = await TestCluster.StartAsync(1, o => o.RequestTimeout = Wait.Patience);
         backup.Position = 0;
         await restored.Nodes[0].Node.RestoreAsync(backup);
         Assert.Equal(Secret, (await restored.Tenant.GetAsync("k1"))?.Text);
@@ -178,7 +178,7 @@ public sealed class ClientPortFuzzTests : IAsyncLifetime
     {
         foreach (var node in _cluster.Nodes)
         {
-            await Task.WhenAll(node.Node.Runtime.Views.Select(view => node.CommitAsync(view.Group))).WaitAsync(RawClient.Patience);
+            await Task.WhenAll(node.Node.Runtime.Views.Select(view => node.CommitAsync(view.Group))).WaitAsync(Wait.Patience);
             Assert.True(node.IsRunning);
             Assert.All(node.Node.Runtime.Views, view => Assert.Null(view.HaltCause));
             Assert.Equal(Secret, (await node.Tenant.ScanAsync("").SingleAsync()).Entry.Text);

@@ -8,8 +8,8 @@ internal static partial class TidyRules
     /// <summary>Longest line of C#, as in .editorconfig.</summary>
     public const int MaxColumns = 150;
 
-    /// <summary>The only file that may wait for real time. Tests with real processes use it.</summary>
-    private const string RealTime = "tests/Jepsenish/Nemesis/RealTime.cs";
+    /// <summary>The only files that may sleep. Tests with real processes use the first one.</summary>
+    private const string RealTime = "tests/Jepsenish/Nemesis/RealTime.cs", Wait = "tests/Harness/Wait.cs";
 
     /// <summary>Returns a sentence for each violation in a source file.</summary>
     public static IEnumerable<string> Violations(SourceTree.SourceFile file) =>
@@ -48,10 +48,10 @@ internal static partial class TidyRules
 
     private static IEnumerable<string> Sleeps(SourceTree.SourceFile file)
     {
-        if (!file.Path.StartsWith("tests/", StringComparison.Ordinal) || file.Path == RealTime)
+        if (!file.Path.StartsWith("tests/", StringComparison.Ordinal) || file.Path is RealTime or Wait)
             yield break;
         if (Sleep().IsMatch(file.Code))
-            yield return $"it sleeps: drive time by hand, or wait for the event itself; with real processes use {RealTime}";
+            yield return $"it sleeps: drive time by hand, await the event itself, or use {Wait}; with real processes use {RealTime}";
     }
 
     private static IEnumerable<string> LeftForLater(SourceTree.SourceFile file)

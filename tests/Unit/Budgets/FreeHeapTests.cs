@@ -1,5 +1,6 @@
 using RaftKv.Engine.Budgets;
 using RaftKv.Hosting.Node;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Budgets;
@@ -37,7 +38,7 @@ public sealed class FreeHeapTests
         var heap = new FreeHeap(static () => 1_000, Measure, () => Volatile.Read(ref now));
         Assert.Equal((false, false), (heap.HasRoom(10), heap.HasRoom(10)));
         ended.Set();
-        Assert.True(SpinWait.SpinUntil(() => heap.HasRoom(10), TimeSpan.FromSeconds(30)));
+        Wait.Until(() => heap.HasRoom(10));
         (now, used) = (7_000, 995);
         Assert.Equal((false, 1), (heap.HasRoom(10), collections));
 

@@ -8,6 +8,7 @@ namespace RaftKv.Tests.Unit.Caching;
 
 /// <summary>The cache of an application with three instances, one of which ends.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class CacheFailoverTests
 {
     [Fact]

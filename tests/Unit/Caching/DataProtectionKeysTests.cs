@@ -15,6 +15,7 @@ namespace RaftKv.Tests.Unit.Caching;
 
 /// <summary>The key ring of Data Protection, as its key manager uses it.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class DataProtectionKeysTests : IAsyncLifetime
 {
     private TestCluster _cluster = null!;

@@ -4,6 +4,7 @@ using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.DependencyInjection;
 using RaftKv.Caching;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Requests;
@@ -17,6 +18,7 @@ namespace RaftKv.Tests.Unit.Caching;
 
 /// <summary>A cache whose tenant has reached its quota.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class FullCacheTests : IAsyncLifetime
 {
     private const int MaxKeys = 400;
@@ -64,7 +66,7 @@ public sealed class FullCacheTests : IAsyncLifetime
     [InlineData("z")]
     public async Task New_entries_with_another_prefix_do_not_evict_each_other(string prefix)
     {
-        await Hosting.NodeWaits.UntilAsync(() => _cluster.Nodes[0].Node.Executor.FeatureLevel >= 4);
+        await Wait.UntilAsync(() => _cluster.Nodes[0].Node.Executor.FeatureLevel >= 4);
         var (cache, tenant) = await CreateAsync(new TenantSettings { MaxKeys = MaxKeys });
         await Task.WhenAll(Enumerable.Range(0, MaxKeys).Select(
             i => cache.SetStringAsync($"page:{i}", "v", new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromHours(1) })));
@@ -120,6 +122,7 @@ public sealed class FullCacheTests : IAsyncLifetime
     [ApiTheory]
     [InlineData("Z")]
     [InlineData("a")]
+    [Trait(Timing.Name, Timing.Real)]
     public async Task A_value_stays_invalid_when_a_full_cache_has_made_room(string neighbour)
     {
         _services.AddHybridCache();
@@ -153,7 +156,7 @@ public sealed class FullCacheTests : IAsyncLifetime
         using var group = new FakeExecutor();
         var executor = new HeldUpExecutor(group);
         var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), CommandLimits.Default, TimeSpan.FromMinutes(1));
-        var cache = new RaftKvCache(tenant, "cache:", TimeProvider.System);
+        var cache = new RaftKvCache(tenant, "cache:", Ambient.Time);
         await cache.SetStringAsync("k", "v");
         var writes = 0;
         executor.Before = _ => ++writes == 1 ? throw new UnavailableException("the disk is nearly full") : null;
@@ -167,7 +170,7 @@ public sealed class FullCacheTests : IAsyncLifetime
         using var group = new FakeExecutor();
         var executor = new HeldUpExecutor(group);
         var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), CommandLimits.Default, TimeSpan.FromMinutes(1));
-        var cache = new RaftKvCache(tenant, "cache:", TimeProvider.System);
+        var cache = new RaftKvCache(tenant, "cache:", Ambient.Time);
         await cache.SetStringAsync("k", "old");
         var writes = 0;
         executor.Before = _ => ++writes == 1 ? throw new UnavailableException(UnavailableCause.NoMemory, "the node is full") : null;
@@ -182,7 +185,7 @@ public sealed class FullCacheTests : IAsyncLifetime
         using var group = new FakeExecutor();
         var executor = new HeldUpExecutor(group);
         var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), CommandLimits.Default, TimeSpan.FromSeconds(5));
-        var cache = new RaftKvCache(tenant, "cache:", TimeProvider.System);
+        var cache = new RaftKvCache(tenant, "cache:", Ambient.Time);
         await cache.SetStringAsync("k", "v");
         var operation = PendingOperation<bool>.Rent();
         operation.QuotaRefusal = "the rate is used up";
@@ -202,7 +205,7 @@ public sealed class FullCacheTests : IAsyncLifetime
         using var group = new FakeExecutor { ForcedStatus = OperationStatus.Unavailable };
         var executor = new HeldUpExecutor(group);
         var tenant = new Tenant(executor, new FixedRoute(new PartitionRoute(1, 0)), CommandLimits.Default, TimeSpan.FromSeconds(5));
-        var cache = new RaftKvCache(tenant, "cache:", TimeProvider.System);
+        var cache = new RaftKvCache(tenant, "cache:", Ambient.Time);
         var (firstTimeout, secondTimeout, count) = (new TaskCompletionSource(), new TaskCompletionSource(), 0);
         executor.Before = _ =>
         {
@@ -216,7 +219,7 @@ public sealed class FullCacheTests : IAsyncLifetime
         var writes = Enumerable.Range(0, 3).Select(i => cache.SetStringAsync($"{i}", "v")).ToList();
         firstTimeout.SetResult();
         foreach (var write in writes)
-            await Assert.ThrowsAsync<UnavailableException>(() => write.WaitAsync(TimeSpan.FromSeconds(30)));
+            await Assert.ThrowsAsync<UnavailableException>(() => write.WaitAsync(TimeSpan.FromSeconds(30), Ambient.Time));
     }
 
     [ApiFact]

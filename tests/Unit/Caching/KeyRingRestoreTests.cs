@@ -8,12 +8,12 @@ using RaftKv.Hosting.Backup;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
-using NodeWaits = RaftKv.Tests.Unit.Hosting.NodeWaits;
 
 namespace RaftKv.Tests.Unit.Caching;
 
 /// <summary>The keys of Data Protection while the default tenant is emptied, restored and replaced.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class KeyRingRestoreTests : IAsyncLifetime
 {
     private TestCluster _cluster = null!;
@@ -32,7 +32,7 @@ public sealed class KeyRingRestoreTests : IAsyncLifetime
         Assert.Equal("secret", next.Protector.Unprotect(secret));
         for (var i = 0; i < 2; i++)
         {
-            await NodeWaits.UntilAsync(async () => await CopiesAsync(_cluster) is [var again] && again.Entry.Text == copy.Entry.Text);
+            await Wait.UntilAsync(async () => await CopiesAsync(_cluster) is [var again] && again.Entry.Text == copy.Entry.Text);
             await _cluster.Tenant.DeleteAsync(copy.Key);
         }
     }
@@ -50,7 +50,7 @@ public sealed class KeyRingRestoreTests : IAsyncLifetime
         Assert.Throws<CryptographicException>(() => running.Protector.Unprotect(secrets[0]));
         await RestoreAsync(await BackupAsync(lost), replaces);
         Assert.All(secrets, s => Assert.Equal("secret", running.Protector.Unprotect(s)));
-        await NodeWaits.UntilAsync(async () => (await CopiesAsync(_cluster)).Count == 2);
+        await Wait.UntilAsync(async () => (await CopiesAsync(_cluster)).Count == 2);
         using var next = new Instance(_cluster);
         Assert.All(secrets.Append(running.Protector.Protect("secret")), s => Assert.Equal("secret", next.Protector.Unprotect(s)));
     }
@@ -93,8 +93,8 @@ public sealed class KeyRingRestoreTests : IAsyncLifetime
         using var admin = new Instance(_cluster);
         var early = running.Protector.Protect("secret");
         admin.Keys.RevokeKey(Assert.Single(admin.Keys.GetAllKeys()).KeyId);
-        await NodeWaits.UntilAsync(() => Record.Exception(() => running.Protector.Unprotect(early)) is CryptographicException);
-        await NodeWaits.UntilAsync(() => Record.Exception(() => running.Protector.Unprotect(running.Protector.Protect("secret"))) is null);
+        await Wait.UntilAsync(() => Record.Exception(() => running.Protector.Unprotect(early)) is CryptographicException);
+        await Wait.UntilAsync(() => Record.Exception(() => running.Protector.Unprotect(running.Protector.Protect("secret"))) is null);
     }
 
     [Fact]
@@ -107,10 +107,10 @@ public sealed class KeyRingRestoreTests : IAsyncLifetime
         using var running = new Instance(_cluster);
         Assert.Equal("secret", running.Protector.Unprotect(early));
         admin.Keys.RevokeKey(old.KeyId);
-        await NodeWaits.UntilAsync(() => Record.Exception(() => running.Protector.Unprotect(early)) is CryptographicException);
+        await Wait.UntilAsync(() => Record.Exception(() => running.Protector.Unprotect(early)) is CryptographicException);
         Assert.True(admin.Keys.DeleteKeys(key => key.IsRevoked));
         var later = admin.Keys.CreateNewKey(old.ExpirationDate, old.ExpirationDate.AddDays(90)).KeyId;
-        await NodeWaits.UntilAsync(() => running.Knows(later));
+        await Wait.UntilAsync(() => running.Knows(later));
         Assert.Throws<CryptographicException>(() => running.Protector.Unprotect(early));
     }
 
@@ -124,7 +124,7 @@ public sealed class KeyRingRestoreTests : IAsyncLifetime
         using var admin = new Instance(_cluster);
         Assert.Equal("secret", running.Protector.Unprotect(early));
         admin.Keys.RevokeKey(Assert.Single(admin.Keys.GetAllKeys()).KeyId);
-        await NodeWaits.UntilAsync(() => Record.Exception(() => running.Protector.Unprotect(early)) is CryptographicException);
+        await Wait.UntilAsync(() => Record.Exception(() => running.Protector.Unprotect(early)) is CryptographicException);
     }
 
     [Fact]

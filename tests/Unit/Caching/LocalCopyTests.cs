@@ -64,7 +64,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         await b.SyncAsync();
         serializer.Gate.Open.SetResult();
         Assert.Equal("old", await reading);
-        await NodeWaits.UntilAsync(() => !b.HasCopy("k"));
+        await Wait.UntilAsync(() => !b.HasCopy("k"));
         Assert.Equal("new", await b.GetAsync("k"));
     }
 
@@ -86,7 +86,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         await b.SyncAsync();
         gate.Open.SetResult();
         Assert.Equal("old", await making);
-        await NodeWaits.UntilAsync(async () => expected == "old" ? await _cluster.Api().Tenant.GetAsync("cache:k") is not null : !b.HasCopy("k"));
+        await Wait.UntilAsync(async () => expected == "old" ? await _cluster.Api().Tenant.GetAsync("cache:k") is not null : !b.HasCopy("k"));
         Assert.Equal(expected, await b.GetAsync("k"));
     }
 
@@ -120,7 +120,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         await a.SyncAsync();
         Assert.Null(await a.Distributed.GetAsync("k"));
         Assert.Equal("made", await a.GetAsync("k"));
-        await NodeWaits.UntilAsync(async () => await a.Distributed.GetAsync("k") is not null);
+        await Wait.UntilAsync(async () => await a.Distributed.GetAsync("k") is not null);
         await _cluster.Clock.AdvanceAsync(TimeSpan.FromMinutes(1));
         Assert.Null(await _cluster.Api().Tenant.GetAsync("cache:other"));
     }
@@ -268,7 +268,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
         {
             await keyed.SetAsync("k", "old", tags: ["tag"]);
             await invalidating.Cache.RemoveByTagAsync("tag");
-            await NodeWaits.UntilAsync(async () => await keyed.GetOrCreateAsync("k", _ => ValueTask.FromResult("made"), tags: ["tag"]) == "made");
+            await Wait.UntilAsync(async () => await keyed.GetOrCreateAsync("k", _ => ValueTask.FromResult("made"), tags: ["tag"]) == "made");
         }
 
         static void Register(IServiceCollection services) =>
@@ -305,7 +305,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
             await _cluster.Api().Tenant.PutAsync("filler"u8.ToArray(), new byte[HistoryBytes / 8]);
         held.Open.SetResult();
 
-        await NodeWaits.UntilAsync(() => !b.HasCopy("valid"));
+        await Wait.UntilAsync(() => !b.HasCopy("valid"));
         await b.SyncAsync();
         Assert.Equal(("new", "made"), (await b.GetAsync("k"), await b.GetAsync("tagged")));
         Assert.Equal("old", await b.GetAsync("valid", "valid"));
@@ -347,7 +347,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
     {
         gate.Open.SetResult();
         Assert.Equal("old", await making);
-        await NodeWaits.UntilAsync(
+        await Wait.UntilAsync(
             async () => !instance.HasCopy("k") || (await instance.Distributed.GetAsync("k")).AsSpan().IndexOf("old"u8) >= 0);
     }
 
@@ -413,7 +413,7 @@ public sealed class LocalCopyTests : IAsyncLifetime
             var marker = $"{Guid.NewGuid()}";
             await Cache.SetAsync(marker, "");
             await tenant.DeleteAsync($"cache:{marker}");
-            await NodeWaits.UntilAsync(() => !HasCopy(marker));
+            await Wait.UntilAsync(() => !HasCopy(marker));
         }
     }
 

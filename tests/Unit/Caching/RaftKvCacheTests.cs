@@ -15,6 +15,7 @@ using OperationStatus = RaftKv.Consensus.Groups.OperationStatus;
 namespace RaftKv.Tests.Unit.Caching;
 
 /// <summary>The distributed cache, on a group in memory whose time the test moves.</summary>
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class RaftKvCacheTests : IDisposable
 {
     private static readonly DistributedCacheEntryOptions Forever = new();

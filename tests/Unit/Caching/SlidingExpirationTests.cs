@@ -9,6 +9,7 @@ namespace RaftKv.Tests.Unit.Caching;
 
 /// <summary>Sessions in a test cluster. Its clock also runs in real time, so the windows have hours and the margins a few minutes.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class SlidingExpirationTests
 {
     private static readonly TimeSpan Window = TimeSpan.FromHours(20), Margin = TimeSpan.FromMinutes(3);

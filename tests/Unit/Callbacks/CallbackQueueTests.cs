@@ -1,4 +1,5 @@
 using RaftKv.Engine.Callbacks;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Callbacks;
@@ -12,7 +13,7 @@ public sealed class CallbackQueueTests
         var delivered = 0;
         var queue = new CallbackQueue<int>("test", capacity: 3, pause: 0, Hang) { FlushTime = 1 };
         queue.Post(1);
-        Assert.True(SpinWait.SpinUntil(() => Volatile.Read(ref delivered) == 1, TimeSpan.FromSeconds(30)));
+        Wait.Until(() => Volatile.Read(ref delivered) == 1);
         queue.Post(2);
         queue.Flush();
         queue.FlushTime = 60_000;

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.SortedSets;
@@ -17,6 +18,7 @@ namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Pages, data of Redis clients, bad arguments, and the programs of the manual.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed partial class CollectionHandleTests : IAsyncLifetime
 {
     private TestCluster _cluster = null!;
@@ -142,7 +144,7 @@ public sealed partial class CollectionHandleTests : IAsyncLifetime
             await Tenant.Hash($"cart:{user}").IncrementAsync("rye", 1);
         }
 
-        await Task.WhenAll(CountAsync(3), OrderAsync("ada"), OrderAsync("ada"), CountAsync(1), OrderAsync("bob")).WaitAsync(TimeSpan.FromMinutes(1));
+        await Task.WhenAll(CountAsync(3), OrderAsync("ada"), OrderAsync("ada"), CountAsync(1), OrderAsync("bob")).WaitAsync(Wait.Patience);
         Assert.Equal(("[rye, 2] [tea, 4]", 4L), (string.Join(' ', await Tenant.Hash("sold").ScanAsync().ToListAsync()), await sales.CountAsync()));
 
         Task OrderAsync(string user) => Tenant.TransactAsync(async tx =>

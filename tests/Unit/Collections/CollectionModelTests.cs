@@ -10,6 +10,7 @@ namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Compares random calls on a list, a set, a sorted set and a stream with models, alone and in transactions over several groups.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class CollectionModelTests
 {
     // The long text makes a collection large.

@@ -11,6 +11,7 @@ namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Lists, sets, sorted sets and streams in transactions that meet other writers.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class CollectionTransactionTests : IAsyncLifetime
 {
     private TestCluster _cluster = null!;

@@ -10,6 +10,7 @@ namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Compares random calls on hashes and plain values with a model, alone and in transactions over several groups.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class HashModelTests
 {
     private const string Refused = "wrong value";

@@ -12,6 +12,7 @@ namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Hashes in transactions that meet other writers.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class HashTransactionTests : IAsyncLifetime
 {
     private static readonly RequestOptions Patient = new() { Timeout = TimeSpan.FromMinutes(1) };

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting;
@@ -9,15 +10,15 @@ using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Calls of a queue that share commands. Their first command waits until the test has made all of them.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class QueueChannelTests : IAsyncLifetime
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
-
     private readonly ConcurrentQueue<CommandKind> _sent = new();
     private readonly TaskCompletionSource _first = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _release = new();
@@ -26,7 +27,7 @@ public sealed class QueueChannelTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         _cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = Patience);
-        await Hosting.NodeWaits.UntilAsync(() => _cluster.Tenant.Queue("q").Stored.CanExchange);
+        await Wait.UntilAsync(() => _cluster.Tenant.Queue("q").Stored.CanExchange);
     }
 
     public async Task DisposeAsync() => await _cluster.DisposeAsync();
@@ -94,7 +95,7 @@ public sealed class QueueChannelTests : IAsyncLifetime
         using var client = _cluster.CreateClient(o => o.RequestTimeout = Patience);
         shop = isRemote ? client.Tenants.Open("shop") : shop;
         var (queue, handled) = (shop.Queue("q"), new ConcurrentQueue<(string, int)>());
-        using var stop = new CancellationTokenSource(Patience);
+        using var stop = new TimeLimit(Patience);
         var workers = queue.ProcessAsync((m, token) => Task.Run(() => handled.Enqueue((m.Value, m.Attempt)), token), 1, stop.Token);
         for (var i = 0; i < 40; i += 2)
         {
@@ -121,7 +122,7 @@ public sealed class QueueChannelTests : IAsyncLifetime
         _cluster.Nodes[0].Resume();
         await Task.WhenAll(calls);
         Assert.InRange(used, 3_000_000, 4_000_000);
-        await Hosting.NodeWaits.UntilAsync(() => memory.Used == 0);
+        await Wait.UntilAsync(() => memory.Used == 0);
     }
 
     [Fact]
@@ -160,7 +161,7 @@ public sealed class QueueChannelTests : IAsyncLifetime
         var (queue, handled) = (await OpenAsync(new TenantSettings()), 0);
         await Task.WhenAll(await EnqueueAsync(queue, [.. Enumerable.Repeat("v", 2 * Count)]));
         _sent.Clear();
-        using var stop = new CancellationTokenSource(Patience);
+        using var stop = new TimeLimit(Patience);
         await queue.ProcessAsync(
             (_, _) => Interlocked.Increment(ref handled) == Count ? stop.CancelAsync() : Task.CompletedTask, workers, stop.Token);
         Assert.Equal(1, _sent.Count(kind => kind is CommandKind.QueuePeek or CommandKind.QueuePoll));

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
@@ -14,11 +15,12 @@ namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Work queues while nodes fail and partitions move. Only the clock of the test ends a lease.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class QueueFailureTests : IDisposable
 {
     private static readonly QueueOptions Options = new() { MaxAttempts = 99, RetryDelay = TimeSpan.Zero, LeaseTime = TimeSpan.FromHours(1) };
 
-    private readonly CancellationTokenSource _patience = new(TimeSpan.FromMinutes(3));
+    private readonly TimeLimit _patience = new(TimeSpan.FromMinutes(3));
 
     private CancellationToken Patience => _patience.Token;
 

@@ -11,16 +11,18 @@ using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Http;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>The metrics of dead letters and waiting times. No worker runs in these tests.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class QueueMetricsTests
 {
     private const string Dead = "raftkv_queue_dead_letters", Age = "raftkv_queue_oldest_due_age_seconds";
 
-    private static readonly TimeSpan Hour = TimeSpan.FromHours(1), Patience = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan Hour = TimeSpan.FromHours(1);
 
     [Fact]
     public async Task The_age_counts_from_the_due_time_and_a_restored_copy_is_measured_too()

@@ -8,6 +8,7 @@ namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Queues that move into groups whose dropped partitions had much higher revisions.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class QueueMoveTests
 {
     [Theory]
@@ -38,7 +39,7 @@ public sealed class QueueMoveTests
         if (splits)
         {
             await tenants.AlterAsync("shop", settings => settings with { Partitions = 2 });
-            await Hosting.NodeWaits.UntilAsync(async () => (await tenants.DescribeAsync("shop")).Groups.Count == 2);
+            await Wait.UntilAsync(async () => (await tenants.DescribeAsync("shop")).Groups.Count == 2);
         }
         else
         {

@@ -13,15 +13,15 @@ using RaftKv.Hosting;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>The votes of transactions that add messages, in several groups.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class QueueOrderTests : IAsyncLifetime
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
-
     private TestCluster _cluster = null!;
     private Tenant _shop = null!, _watched = null!;
     private VoteExecutor _executor = null!;

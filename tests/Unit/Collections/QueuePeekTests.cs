@@ -7,6 +7,7 @@ namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>What operators do with queues, in .NET. Delays and leases are so long that only the clock of the test ends them.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class QueuePeekTests
 {
     private static readonly TimeSpan Hour = TimeSpan.FromHours(1);

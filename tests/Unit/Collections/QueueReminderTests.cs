@@ -4,14 +4,16 @@ using RaftKv.Hosting.Collections;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Due dates, cancellations and transactions that add messages, in a tenant of several groups.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class QueueReminderTests : IAsyncLifetime
 {
-    private static readonly TimeSpan Hour = TimeSpan.FromHours(1), Patience = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan Hour = TimeSpan.FromHours(1);
 
     private TestCluster _cluster = null!;
     private RaftKvClient _client = null!;

@@ -7,14 +7,16 @@ using RaftKv.Hosting.Collections;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Messages with dates on their way through the backups of whole nodes.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class QueueRestoreTests
 {
-    private static readonly TimeSpan Hour = TimeSpan.FromHours(1), Patience = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan Hour = TimeSpan.FromHours(1);
 
     [Theory]
     [InlineData("default", false)]

@@ -9,6 +9,7 @@ namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Work queues whose keys are restored or removed.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class QueueStorageTests : IAsyncLifetime
 {
     private static readonly TimeSpan Hour = TimeSpan.FromHours(1);
@@ -75,7 +76,7 @@ public sealed class QueueStorageTests : IAsyncLifetime
             return Task.CompletedTask;
         }));
         await _cluster.Clock.AdvanceAsync(5 * Hour);
-        await Hosting.NodeWaits.UntilAsync(() => renewed.Lost.IsCancellationRequested);
+        await Wait.UntilAsync(() => renewed.Lost.IsCancellationRequested);
         await _cluster.Clock.AdvanceAsync(8 * Hour);
         for (var i = 0; i < 3; i++)
         {
@@ -95,7 +96,7 @@ public sealed class QueueStorageTests : IAsyncLifetime
         await Task.WhenAll(queues.SelectMany(queue => values.Select(value => queue.EnqueueAsync(value, new() { Id = value }).AsTask())));
         var taken = await Task.WhenAll(queues.Select(queue => queue.DequeueAsync()));
         await tenants.AlterAsync("shop", settings => settings with { Partitions = 2 });
-        await Hosting.NodeWaits.UntilAsync(() => shop.Client.Keys.Layout?.Partitions.Count == 2);
+        await Wait.UntilAsync(() => shop.Client.Keys.Layout?.Partitions.Count == 2);
         foreach (var (queue, message) in queues.Zip(taken))
         {
             Assert.True(await message.CompleteAsync());

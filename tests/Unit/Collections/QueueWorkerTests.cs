@@ -2,6 +2,7 @@ using System.Text;
 using System.Threading.Channels;
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Queues;
@@ -20,17 +21,18 @@ namespace RaftKv.Tests.Unit.Collections;
 /// A worker whose requests the test can hold. It has a clock of its own, whose advance renews no message and ends no lease in the group.
 /// </summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
 {
     private static readonly TimeSpan Lease = TimeSpan.FromHours(3);
     private static readonly QueueOptions Options = new() { MaxAttempts = 2, RetryDelay = TimeSpan.Zero, LeaseTime = Lease };
 
-    private readonly CancellationTokenSource _patience = new(TimeSpan.FromMinutes(2));
+    private readonly TimeLimit _patience = new(TimeSpan.FromMinutes(2));
     private readonly CancellationTokenSource _stop = new();
     private readonly CancellationTokenSource _nodeStop = new();
     private readonly TestClock _clock = new(_ => Task.CompletedTask);
     private readonly EventLog _log = new();
-    private readonly Channel<int> _attempts = Channel.CreateUnbounded<int>();
+    private readonly Channel<int> _attempts = Ambient.CreateChannel<int>();
     private TestCluster _cluster = null!;
     private HoldingExecutor _executor = null!;
     private Tenant _worker = null!;
@@ -307,7 +309,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
     [InlineData(false, new[] { 1, 2 })]
     public async Task A_commit_with_an_unknown_outcome_takes_effect_once(bool isApplied, int[] attempts)
     {
-        var booked = Channel.CreateUnbounded<string>();
+        var booked = Ambient.CreateChannel<string>();
         _executor.Holds = o => o.Kind == OperationKind.Write && !Is(CommandKind.QueueTake)(o);
         var processing = Queue.ProcessAsync(BookAsync, 1, _stop.Token);
         var commit = await NextHeldAsync();
@@ -375,7 +377,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
 
     private sealed class EventLog : ILogger
     {
-        public Channel<LogEvent> Events { get; } = Channel.CreateUnbounded<LogEvent>();
+        public Channel<LogEvent> Events { get; } = Ambient.CreateChannel<LogEvent>();
 
         public List<LogEvent> Drain()
         {
@@ -405,7 +407,7 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
 
         public Func<Operation, bool>? Holds { get; set; }
 
-        public Channel<Operation> Held { get; } = Channel.CreateUnbounded<Operation>();
+        public Channel<Operation> Held { get; } = Ambient.CreateChannel<Operation>();
 
         public long Now => inner.Now;
 

@@ -9,6 +9,7 @@ namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>A scan of a sorted set in a transaction conflicts with the changes in the part that it has read, and with no others.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class SortedSetRangeTransactionTests : IAsyncLifetime
 {
     private TestCluster _cluster = null!;

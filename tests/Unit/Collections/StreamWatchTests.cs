@@ -1,4 +1,5 @@
 using System.Text;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Streams;
@@ -14,9 +15,10 @@ namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Readers that follow a stream.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class StreamWatchTests : IDisposable
 {
-    private readonly CancellationTokenSource _patience = new(TimeSpan.FromMinutes(1));
+    private readonly TimeLimit _patience = new(TimeSpan.FromMinutes(1));
 
     public void Dispose() => _patience.Dispose();
 

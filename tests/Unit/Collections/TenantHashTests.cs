@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Tenants;
@@ -12,6 +13,7 @@ namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Hashes together with the other features of a tenant.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed partial class TenantHashTests
 {
     [ApiFact]
@@ -41,9 +43,8 @@ public sealed partial class TenantHashTests
         await using var cluster = await TestCluster.StartAsync(3);
         await cluster.Api().Tenant.Hash("h").PutAsync("a", "1");
         var stale = new ReadOptions { Consistency = ReadConsistency.Stale };
-        using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(1));
-        while (await cluster.Api().Tenant.Hash("h").CountAsync(stale, patience.Token) == 0)
-            await Task.Yield();
+        using var patience = new TimeLimit(TimeSpan.FromMinutes(1));
+        await Wait.UntilAsync(async () => await cluster.Api().Tenant.Hash("h").CountAsync(stale, patience.Token) != 0);
         await Task.WhenAll(cluster.Nodes.Skip(1).Select(n => n.KillAsync()));
         Assert.Equal("1", (await cluster.Api().Tenant.Hash("h").GetAsync("a", stale))?.Value);
         await cluster.Nodes[0].KillAsync();
@@ -170,7 +171,7 @@ public sealed partial class TenantHashTests
         ];
         foreach (var call in calls)
         {
-            var thrown = await Assert.ThrowsAsync<UnavailableException>(() => call().WaitAsync(TimeSpan.FromMinutes(1)));
+            var thrown = await Assert.ThrowsAsync<UnavailableException>(() => call().WaitAsync(TimeSpan.FromMinutes(1), Ambient.Time));
             Assert.Matches("^Collections need feature level 3.*raftkv cluster upgrade", thrown.Message);
         }
 

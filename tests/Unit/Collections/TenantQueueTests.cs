@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using System.Threading.Channels;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Tenants;
@@ -12,12 +13,13 @@ namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>Work queues on one node. Delays and leases are so long that only the clock of the test ends them.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
 {
     private static readonly TimeSpan Hour = TimeSpan.FromHours(1);
     private static readonly QueueOptions Options = new() { MaxAttempts = 3, RetryDelay = Hour / 2, LeaseTime = 12 * Hour };
 
-    private readonly CancellationTokenSource _patience = new(TimeSpan.FromMinutes(2));
+    private readonly TimeLimit _patience = new(TimeSpan.FromMinutes(2));
     private TestCluster _cluster = null!;
 
     private Tenant Tenant => _cluster.Api().Tenant;
@@ -71,7 +73,7 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
     [ApiFact]
     public async Task A_failing_handler_is_repeated_with_growing_pauses_until_the_message_is_a_dead_letter()
     {
-        var attempts = Channel.CreateUnbounded<int>();
+        var attempts = Ambient.CreateChannel<int>();
         await Mail.EnqueueAsync("a");
         var processing = Mail.ProcessAsync(
             (message, _) => attempts.Writer.TryWrite(message.Attempt) && message.Value == "a" ? throw new IOException("no") : Task.CompletedTask,
@@ -148,7 +150,7 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
         await _cluster.Nodes[0].Node.DisposeAsync();
         await Assert.ThrowsAsync<UnavailableException>(() => processing);
         await Assert.ThrowsAsync<UnavailableException>(() => waiting);
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => AwaitStopAsync(new(), held.Lost).WaitAsync(TimeSpan.FromMinutes(1)));
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => AwaitStopAsync(new(), held.Lost).WaitAsync(Wait.Patience));
         await held.DisposeAsync();
     }
 
@@ -191,7 +193,7 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
         await Mail.RemoveAsync(Assert.Single(ids));
         await Mail.DeadLetters.ClearAsync();
         var audit = _cluster.Nodes[0].Node.Audit;
-        await Hosting.NodeWaits.UntilAsync(async () => (await audit.ListAsync(null, "discardDeadLetter", 9, Patience)).Entries.Count > 0);
+        await Wait.UntilAsync(async () => (await audit.ListAsync(null, "discardDeadLetter", 9, Patience)).Entries.Count > 0);
         Assert.Equal(
             ["discardDeadLetter all of queue {mail}:dead of tenant default", "retryDeadLetters all of queue mail of tenant default"],
             (await audit.ListAsync(null, null, 9, Patience)).Entries.Select(e => $"{e.Action} {e.Detail}").Order(StringComparer.Ordinal));

@@ -13,6 +13,7 @@ namespace RaftKv.Tests.Unit.Collections;
 
 /// <summary>One pool of workers for a queue in all tenants.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
 {
     private readonly CancellationTokenSource _stop = new();
@@ -90,7 +91,7 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
         backup.Position = 0;
         var report = await _node.RestoreAsync(backup, new RestoreOptions { Tenants = ["a"], As = "copy" });
         Assert.StartsWith("Tenant copy has a copy of the queues of a.", Assert.Single(report.Notices), StringComparison.Ordinal);
-        await UntilAsync(() => asked.Contains("copy"));
+        await Wait.UntilAsync(() => asked.Contains("copy"));
         await SendAndAwaitAsync("a", "2");
         Assert.Equal(0, (await Queue("copy").PeekAsync().SingleAsync()).Attempts);
         _released.SetResult();
@@ -109,8 +110,8 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
             "b" when !_released.Task.IsCompleted => throw new InvalidOperationException("no plan"),
             _ => true,
         });
-        await UntilAsync(() => Tenants.Context.Problems.List().Any(p => p.Reason == "tenant b: no plan"));
-        await UntilAsync(() => _begun.Contains("a 1"));
+        await Wait.UntilAsync(() => Tenants.Context.Problems.List().Any(p => p.Reason == "tenant b: no plan"));
+        await Wait.UntilAsync(() => _begun.Contains("a 1"));
         await SendAndAwaitAsync("default", "1");
         _released.SetResult();
         await AwaitEmptyAsync("b");
@@ -131,12 +132,12 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
             Interlocked.Increment(ref isAllowed ? ref allowed : ref refused);
             return isAllowed;
         });
-        await UntilAsync(() => _begun.Contains("a hold"));
+        await Wait.UntilAsync(() => _begun.Contains("a hold"));
         await Queue("b").EnqueueAsync("2");
         // The first answer allows the read of the queue, and the second the wait for a worker.
-        await UntilAsync(() => Volatile.Read(ref allowed) >= 2);
+        await Wait.UntilAsync(() => Volatile.Read(ref allowed) >= 2);
         _released.SetResult();
-        await UntilAsync(() => Volatile.Read(ref refused) > 0);
+        await Wait.UntilAsync(() => Volatile.Read(ref refused) > 0);
         await SendAndAwaitAsync("a", "2");
         Assert.Equal(["a hold", "a 2"], _begun);
     }
@@ -151,7 +152,7 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
         await Tenants.MoveAsync("a", 0, group);
         await SendAndAwaitAsync("a", "2");
         await Tenants.AlterAsync("a", s => s with { Partitions = 2 });
-        await UntilAsync(async () => (await Tenants.ReadLocalRecordAsync("a", default))!.Partitions.Count == 2);
+        await Wait.UntilAsync(async () => (await Tenants.ReadLocalRecordAsync("a", default))!.Partitions.Count == 2);
         await SendAndAwaitAsync("a", "3");
         await _node.Groups.RemoveAsync(group);
         await SendAndAwaitAsync("a", "4");
@@ -162,11 +163,11 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
     {
         await CreateAsync("a", "hold", "hold", "hold");
         Start(concurrency: 3);
-        await UntilAsync(() => _begun.Count == 2);
+        await Wait.UntilAsync(() => _begun.Count == 2);
         await CreateAsync("b");
         await SendAndAwaitAsync("b", "1");
         await CreateAsync("c", "hold", "hold");
-        await UntilAsync(() => _begun.Contains("c hold"));
+        await Wait.UntilAsync(() => _begun.Contains("c hold"));
         await CreateAsync("d", "waits");
         await StopAsync();
         Assert.Equal(["a hold", "a hold", "b 1", "c hold"], _begun);
@@ -183,10 +184,10 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
         await Queue("a").EnqueueAsync("late", new EnqueueOptions { Delay = TimeSpan.FromMinutes(minutes) });
         Start();
         await Queue("a").EnqueueAsync("now");
-        await UntilAsync(async () => await Queue("a").CountAsync() == 1);
+        await Wait.UntilAsync(async () => await Queue("a").CountAsync() == 1);
         Assert.Equal(["a now"], _begun);
         await _cluster.Clock.AdvanceAsync(TimeSpan.FromMinutes(minutes));
-        await UntilAsync(() => _begun.Contains("a late"));
+        await Wait.UntilAsync(() => _begun.Contains("a late"));
     }
 
     [ApiFact]
@@ -197,9 +198,9 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
         await Tenants.Open("broken").PutAsync("{work}:due", "text");
         await Tenants.AlterAsync("slow", s => s with { MaxOperationsPerSecond = 5 });
         var slow = Tenants.Open("slow");
-        await UntilAsync(async () => await Record.ExceptionAsync(async () => await slow.GetAsync("key")) is QuotaExceededException);
+        await Wait.UntilAsync(async () => await Record.ExceptionAsync(async () => await slow.GetAsync("key")) is QuotaExceededException);
         Start(concurrency: 1);
-        await UntilAsync(() => slow.Client.Context.Problems.List() is
+        await Wait.UntilAsync(() => slow.Client.Context.Problems.List() is
             [("handlers of queue {work} of tenant slow", _), ("queue {work} of all tenants", _)]);
         await SendAndAwaitAsync("default", "throw");
         Assert.Equal(1, await Queue("default").DeadLetters.CountAsync());
@@ -218,7 +219,7 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
         await CreateAsync("a", "hold", "next");
         await Tenants.MoveAsync("a", 0, 2);
         Start(concurrency: 1);
-        await UntilAsync(() => _begun.Contains("a hold"));
+        await Wait.UntilAsync(() => _begun.Contains("a hold"));
         // The outage meets the completion of one tenant, and the take of another.
         await CreateAsync("b", "waits");
         await Tenants.MoveAsync("b", 0, 2);
@@ -240,7 +241,7 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
         var holders = await UseNodeWithoutReplicasAsync(cluster);
         await Queue("default").EnqueueAsync("hold");
         Start(concurrency: 1);
-        await UntilAsync(() => _begun.Contains("default hold"));
+        await Wait.UntilAsync(() => _begun.Contains("default hold"));
         string[] waiting = ["a", "b", "c", "d", "e"];
         foreach (var tenant in waiting)
         {
@@ -251,7 +252,7 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
         await cluster.StopAsync(holders[1]);
         _released.SetResult();
         await Queue("default").EnqueueAsync("hang");
-        await UntilAsync(() => _begun.Contains("default hang"));
+        await Wait.UntilAsync(() => _begun.Contains("default hang"));
         await cluster.StartAsync(holders[1]);
         // The pool has no free worker, so other instances should get the messages.
         var free = 0;
@@ -269,9 +270,10 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
         _node = cluster[0];
         await CreateAsync("a");
         Start();
-        await UntilAsync(() => Tenants.Open("a").Client.Context.Problems.List().Any(p => p.Reason.Contains("level 4", StringComparison.Ordinal)));
+        await Wait.UntilAsync(() =>
+            Tenants.Open("a").Client.Context.Problems.List().Any(p => p.Reason.Contains("level 4", StringComparison.Ordinal)));
         await _node.Members.UpgradeAsync();
-        await UntilAsync(() => _node.Executor.FeatureLevel >= 4);
+        await Wait.UntilAsync(() => _node.Executor.FeatureLevel >= 4);
         await SendAndAwaitAsync("a", "1");
         await StopAsync();
     }
@@ -290,7 +292,7 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
         await ReadUntilAsync(() => names.Contains("t7"));
         Assert.Equal(["t7"], names);
 
-        Task ReadUntilAsync(Func<bool> condition) => UntilAsync(async () =>
+        Task ReadUntilAsync(Func<bool> condition) => Wait.UntilAsync(async () =>
         {
             (var page, position, _) = await Tenants.ReadChangedAsync("key"u8.ToArray(), position, default);
             names.AddRange(page);
@@ -355,9 +357,9 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
     private async Task SendAndAwaitAsync(string tenant, string message)
     {
         await Queue(tenant).EnqueueAsync(message);
-        await UntilAsync(() => _begun.Contains($"{tenant} {message}"));
+        await Wait.UntilAsync(() => _begun.Contains($"{tenant} {message}"));
         await AwaitEmptyAsync(tenant);
     }
 
-    private Task AwaitEmptyAsync(string tenant) => UntilAsync(async () => await Queue(tenant).CountAsync() == 0);
+    private Task AwaitEmptyAsync(string tenant) => Wait.UntilAsync(async () => await Queue(tenant).CountAsync() == 0);
 }

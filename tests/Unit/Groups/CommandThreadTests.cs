@@ -4,6 +4,7 @@ using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.Store;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Groups;
 
@@ -11,8 +12,6 @@ namespace RaftKv.Tests.Unit.Groups;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class CommandThreadTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
-
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

@@ -11,14 +11,13 @@ using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.State;
 using RaftKv.Tests.Unit.State;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Groups;
 
 /// <summary>The threads of custom commands. The test's thread is the shard's.</summary>
 public sealed class HandlerThreadTests : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
-
     private readonly ManualResetEventSlim _released = new();
     private readonly List<int> _threads = [];
     private readonly ShardFixture _shard;

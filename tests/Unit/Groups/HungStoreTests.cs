@@ -3,6 +3,7 @@ using RaftKv.Consensus.Raft;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Groups;
 
@@ -10,8 +11,6 @@ namespace RaftKv.Tests.Unit.Groups;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class HungStoreTests : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
-
     private readonly ShardFixture _shard = new() { IsRealTime = true };
     private readonly SemaphoreSlim _asked = new(0);
     private readonly SemaphoreSlim _answered = new(0);

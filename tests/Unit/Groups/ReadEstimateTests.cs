@@ -10,6 +10,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Groups;
 
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class ReadEstimateTests
 {
     /// <summary>The estimate includes the long keys, and the result does not.</summary>
@@ -18,11 +19,11 @@ public sealed class ReadEstimateTests
     [InlineData(10, ResultStatus.LimitExceeded)]
     public async Task A_read_of_several_partitions_is_refused_for_its_result_and_not_for_an_estimate(int limit, ResultStatus expected)
     {
-        await using var cluster = await TestCluster.StartAsync(1, options => options.RequestTimeout = RawClient.Patience);
+        await using var cluster = await TestCluster.StartAsync(1, options => options.RequestTimeout = Wait.Patience);
         var node = cluster.Nodes[0].Node;
         await node.Tenants.CreateAsync("a", new() { Partitions = 2 });
         var client = node.Tenants.Open("a").Client;
-        var read = new Read(limit) { Kind = OperationKind.Read, Deadline = client.Executor.Now + (long)RawClient.Patience.TotalNanoseconds };
+        var read = new Read(limit) { Kind = OperationKind.Read, Deadline = client.Executor.Now + (long)Wait.Patience.TotalNanoseconds };
         var batch = new BatchBuilder(read.Command, allOrNothing: true);
         foreach (var letter in "abcdefghij")
             batch.Add(RawClient.Encode(into => GetCommand.Encode(into, Encoding.UTF8.GetBytes(new string(letter, 1_000)))));

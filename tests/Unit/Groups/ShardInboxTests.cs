@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Groups;
 
@@ -8,8 +9,6 @@ namespace RaftKv.Tests.Unit.Groups;
 [Trait(Tier.Name, Tier.Gate)]
 public class ShardInboxTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
-
     [Fact]
     public void No_event_is_missed_by_a_shard_that_falls_asleep()
     {

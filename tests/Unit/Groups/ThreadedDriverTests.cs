@@ -7,6 +7,7 @@ using RaftKv.Engine.Wal.Log;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Groups;
 
@@ -14,8 +15,6 @@ namespace RaftKv.Tests.Unit.Groups;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class ThreadedDriverTests : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
-
     private readonly ShardFixture _node = new();
     private readonly WriteAheadLog _log = WriteAheadLog.Open(new SimulatedFileSystem(), "/node/log",
         new WalOptions { SegmentSize = 65536, FirstSegmentSize = 65536 }, new WalIdentity(Guid.Empty, 1));

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
@@ -11,6 +12,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Misuse of batches, locks, transactions and enumerators: the caller gets an exception, and other callers are not affected.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class ApiMisuseTests
 {
     [ApiFact]
@@ -62,7 +64,7 @@ public sealed class ApiMisuseTests
         var late = await Assert.ThrowsAsync<UnavailableException>(() =>
             tenant.TransactAsync(Forever, new RequestOptions { Timeout = TimeSpan.FromMilliseconds(50) }));
         Assert.Contains("delegate", late.Message, StringComparison.Ordinal);
-        using var cancellation = new CancellationTokenSource(50);
+        using var cancellation = new TimeLimit(TimeSpan.FromMilliseconds(50));
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => tenant.TransactAsync(Forever, default, cancellation.Token));
         Assert.Null(await tenant.GetAsync("k"));
         await Assert.ThrowsAsync<InvalidOperationException>(() => tenant.TransactAsync(_ => (Task<int>)null!));
@@ -94,7 +96,7 @@ public sealed class ApiMisuseTests
             var entries = list.GetAsyncEnumerator();
             var first = entries.MoveNextAsync().AsTask();
             var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() =>
-                Task.Run(() => entries.MoveNextAsync().AsTask()).WaitAsync(TimeSpan.FromSeconds(10)));
+                Task.Run(() => entries.MoveNextAsync().AsTask()).WaitAsync(TimeSpan.FromSeconds(10), Ambient.Time));
             Assert.Contains("still moving", refusal.Message, StringComparison.Ordinal);
             executor.CompleteHeld();
             await first;

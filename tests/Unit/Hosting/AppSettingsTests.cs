@@ -14,13 +14,13 @@ using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
-using static RaftKv.Tests.Unit.Hosting.NodeWaits;
 using MemoryCluster = RaftKv.Testing.TestCluster;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Keys of the cluster as the configuration of an application.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class AppSettingsTests
 {
     private static readonly FirstReadTimes Patient = new(TimeSpan.FromMinutes(1), TimeSpan.FromMinutes(1));
@@ -104,7 +104,7 @@ public sealed class AppSettingsTests
         await using var cluster = await StartClusterAsync();
         var config = await cluster.Api().Tenants.CreateAsync("config", new TenantSettings { Partitions = 8, MaxOperationsPerSecond = 2 });
         await config.PutAsync("Color", "blue");
-        await UntilAsync(async () => await Record.ExceptionAsync(() => config.ScanAsync("").ToListAsync().AsTask()) is QuotaExceededException);
+        await Wait.UntilAsync(async () => await Record.ExceptionAsync(() => config.ScanAsync("").ToListAsync().AsTask()) is QuotaExceededException);
         using var host = await StartHostAsync(cluster.Nodes[0], c => c.AddRaftKv("", "config"));
         Assert.Equal("blue", ConfigurationOf(host)["Color"]);
     }
@@ -124,13 +124,14 @@ public sealed class AppSettingsTests
 
         await cluster.Api().Tenant.PutAsync("settings:Shop:Limit", "2");
         await cluster.Api().Tenant.DeleteAsync("settings:Removed");
-        await UntilAsync(() => shop.CurrentValue.Limit == 2 && configuration["Removed"] is null);
+        await Wait.UntilAsync(() => shop.CurrentValue.Limit == 2 && configuration["Removed"] is null);
         await cluster.Clock.AdvanceAsync(TimeSpan.FromHours(2));
         await cluster.Api().Tenant.PutAsync("local/Shop:Limit", "3");
-        await UntilAsync(() => shop.CurrentValue.Limit == 3 && configuration["Expired"] is null);
+        await Wait.UntilAsync(() => shop.CurrentValue.Limit == 3 && configuration["Expired"] is null);
     }
 
     [ApiFact]
+    [Trait(Timing.Name, Timing.Real)]
     public async Task Changes_during_a_reload_give_one_more_reload_with_the_latest_values_even_if_the_history_has_lost_them()
     {
         await using var cluster = await StartClusterAsync(configure: o => o.ChangeHistoryBytes = 1 << 20);
@@ -143,7 +144,7 @@ public sealed class AppSettingsTests
             written.Task.Wait(TimeSpan.FromMinutes(2));
         });
         await cluster.Api().Tenant.PutAsync("settings:N", "0");
-        await UntilAsync(() => !seen.IsEmpty);
+        await Wait.UntilAsync(() => !seen.IsEmpty);
         for (var i = 1; i <= 30; i++)
         {
             await cluster.Api().Tenant.PutAsync("settings:N", $"{i}");
@@ -151,7 +152,7 @@ public sealed class AppSettingsTests
         }
 
         written.SetResult();
-        await UntilAsync(() => seen.Count > 1);
+        await Wait.UntilAsync(() => seen.Count > 1);
         Assert.Equal(["0", "30"], seen);
     }
 
@@ -167,7 +168,7 @@ public sealed class AppSettingsTests
         var limit = 0;
         using var callback = shop.OnChange(s => Volatile.Write(ref limit, s.Limit));
         await cluster.Api().Tenant.PutAsync("settings:Shop:Limit", "5");
-        await UntilAsync(() => Volatile.Read(ref limit) == 5);
+        await Wait.UntilAsync(() => Volatile.Read(ref limit) == 5);
     }
 
     [ApiFact]
@@ -192,7 +193,7 @@ public sealed class AppSettingsTests
         await AwaitEventAsync(34);
         Assert.Equal("upper", configuration["Limit"]);
         await kv.DeleteAsync("s:huge");
-        await UntilAsync(() => configuration["Limit"] == "lower");
+        await Wait.UntilAsync(() => configuration["Limit"] == "lower");
     }
 
     [ApiFact]
@@ -202,12 +203,12 @@ public sealed class AppSettingsTests
         await cluster.Api().Tenant.PutAsync("s:huge", new string('x', SettingsScan.MaxBytes));
         using var host = await StartHostAsync(cluster.Nodes[0], c => c.AddRaftKv("s:").AddRaftKv("", "absent"));
         var health = host.Services.GetRequiredService<HealthCheckService>();
-        await UntilAsync(async () => (await HealthCheckTests.CheckAsync(cluster.Nodes[0].Node)).Status == HealthStatus.Healthy);
+        await Wait.UntilAsync(async () => (await HealthCheckTests.CheckAsync(cluster.Nodes[0].Node)).Status == HealthStatus.Healthy);
         var entry = (await health.CheckHealthAsync()).Entries["raftkv"];
         Assert.Equal(HealthStatus.Degraded, entry.Status);
         Assert.Contains("'s:' of tenant default are not loaded", entry.Description, StringComparison.Ordinal);
         await cluster.Api().Tenant.DeleteAsync("s:huge");
-        await UntilAsync(async () => (await health.CheckHealthAsync()).Status == HealthStatus.Healthy);
+        await Wait.UntilAsync(async () => (await health.CheckHealthAsync()).Status == HealthStatus.Healthy);
     }
 
     [ApiFact]
@@ -218,10 +219,10 @@ public sealed class AppSettingsTests
         using var host = await StartHostAsync(cluster.Nodes[0], c => c.AddRaftKv("", "config"));
         await AwaitEventAsync(33);
         await (await tenants.CreateAsync("config", new TenantSettings { Partitions = 3 })).PutAsync("Color", "blue");
-        await UntilAsync(() => ConfigurationOf(host)["Color"] == "blue");
+        await Wait.UntilAsync(() => ConfigurationOf(host)["Color"] == "blue");
         await tenants.DropAsync("config");
         await (await tenants.CreateAsync("config")).PutAsync("Color", "red");
-        await UntilAsync(() => ConfigurationOf(host)["Color"] == "red");
+        await Wait.UntilAsync(() => ConfigurationOf(host)["Color"] == "red");
     }
 
     [Fact]
@@ -230,7 +231,7 @@ public sealed class AppSettingsTests
         await using var cluster = await StartClusterAsync(3);
         var (first, second) = (cluster.Nodes[0], cluster.Nodes[1]);
         await (await first.Node.Tenants.CreateAsync("config")).PutAsync("Size", "large");
-        await UntilAsync(async () => await first.Node.Tenants.ReadLocalRecordAsync("config", default) is not null
+        await Wait.UntilAsync(async () => await first.Node.Tenants.ReadLocalRecordAsync("config", default) is not null
             && await first.Node.Tenants.Open("config").GetAsync("Size", new ReadOptions { Consistency = ReadConsistency.Stale }) is not null);
         // The size is only in the replica, and the color only in the file.
         await first.Node.Runtime.CheckpointAsync(Timeout.InfiniteTimeSpan);
@@ -246,7 +247,7 @@ public sealed class AppSettingsTests
         await AwaitEventAsync(33);
         await second.RestartAsync();
         await second.Tenant.PutAsync("settings:Color", "red");
-        await UntilAsync(() => configuration["Color"] == "red");
+        await Wait.UntilAsync(() => configuration["Color"] == "red");
     }
 
     [Theory]
@@ -340,7 +341,7 @@ public sealed class AppSettingsTests
     private async Task<string> AwaitEventAsync(int number)
     {
         string? found = null;
-        await UntilAsync(() => (found = _log.FirstOrDefault(line => line.StartsWith($"{number}:", StringComparison.Ordinal))) is not null);
+        await Wait.UntilAsync(() => (found = _log.FirstOrDefault(line => line.StartsWith($"{number}:", StringComparison.Ordinal))) is not null);
         return found!;
     }
 

@@ -4,6 +4,7 @@ using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
@@ -11,8 +12,6 @@ namespace RaftKv.Tests.Unit.Hosting;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class ClusterFoundingTests : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-
     private readonly string _home = Directory.CreateTempSubdirectory("raftkv-founding-").FullName;
 
     [Fact]
@@ -218,9 +217,7 @@ public sealed class ClusterFoundingTests : IDisposable
     private static async Task AssertWaitsAsync(string sentence, params RaftKvNode[] nodes)
     {
         foreach (var node in nodes)
-            Assert.True(
-                SpinWait.SpinUntil(() => node.DescribeReadiness().Reason?.Contains(sentence, StringComparison.Ordinal) == true, Patience),
-                node.DescribeReadiness().Reason);
+            await Wait.UntilAsync(() => node.DescribeReadiness().Reason?.Contains(sentence, StringComparison.Ordinal) == true);
         foreach (var node in nodes)
             await Assert.ThrowsAsync<UnavailableException>(() =>
                 node.DefaultTenant.PutAsync("k", "0", new WriteOptions { Timeout = TimeSpan.FromSeconds(1) }).AsTask());

@@ -86,9 +86,9 @@ public class ClusterTests
         await Task.WhenAll(cluster.Nodes.Select(n => n!.AwaitPeersAsync()));
         Assert.All(cluster[0].Describe().Nodes, node => Assert.Null(node.Problem));
         await cluster[2].TransferLeadershipsAsync();
-        await NodeWaits.UntilAsync(async () => await cluster[0].AwaitLeaderAsync() != "n3");
+        await Wait.UntilAsync(async () => await cluster[0].AwaitLeaderAsync() != "n3");
         string? problem = null;
-        await NodeWaits.UntilAsync(async () =>
+        await Wait.UntilAsync(async () =>
         {
             var leader = cluster[cluster.IndexOf(await cluster[0].AwaitLeaderAsync())];
             await TestCluster.PutAsync(leader, "k", "v");

@@ -7,30 +7,29 @@ using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Node;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>How a cluster raises its feature level, and which format its data directories have before and after.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class ClusterUpgradeTests
 {
     private const uint ReleasedFormat = 2;
-
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
     [Fact]
     public async Task A_cluster_raises_its_feature_level_once_all_nodes_run_and_a_joining_node_adopts_it()
     {
         await using var cluster = new TestCluster(3);
         await cluster.StartAllAsync();
-        Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => n!.Describe().FeatureLevel == FeatureLevel.Current), Patience));
-        Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => n!.Runtime.Views.All(v => v.FeatureLevel == FeatureLevel.Current)), Patience));
+        await Wait.UntilAsync(() => cluster.Nodes.All(n => n!.Describe().FeatureLevel == FeatureLevel.Current));
+        await Wait.UntilAsync(() => cluster.Nodes.All(n => n!.Runtime.Views.All(v => v.FeatureLevel == FeatureLevel.Current)));
         var joined = await cluster.JoinAsync("n4");
         await joined.FirstReady.WaitAsync(Patience);
         Assert.NotEqual(ReleasedFormat, FormatOf(joined.Options.DataDirectory));
         await cluster[0].Groups.AddAsync();
-        Assert.True(SpinWait.SpinUntil(() => cluster[0].Runtime.Views is { Count: 4 } views && views[3].FeatureLevel == FeatureLevel.Current,
-            Patience));
+        await Wait.UntilAsync(() => cluster[0].Runtime.Views is { Count: 4 } views && views[3].FeatureLevel == FeatureLevel.Current);
     }
 
     [Fact]
@@ -40,7 +39,7 @@ public sealed class ClusterUpgradeTests
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("k", "1");
         await cluster.StopAsync(2);
-        Assert.True(SpinWait.SpinUntil(() => !cluster[0].Describe().Nodes[2].Alive, Patience));
+        await Wait.UntilAsync(() => !cluster[0].Describe().Nodes[2].Alive);
         var refusal = await Assert.ThrowsAsync<MembershipException>(() => cluster[0].Members.UpgradeAsync());
         Assert.Contains("node n3 cannot be reached", refusal.Message, StringComparison.Ordinal);
         Assert.All([0, 1, 2], i => Assert.Equal(ReleasedFormat, FormatOf(cluster.DirectoryOf(i))));
@@ -53,14 +52,14 @@ public sealed class ClusterUpgradeTests
         Assert.Equal(FeatureLevel.Current, await cluster[0].Members.UpgradeAsync());
 
         // A node that restarts while an upgrade awaits another node uses the level that the groups have.
-        Assert.True(SpinWait.SpinUntil(() => cluster[0].Runtime.Meta.FeatureLevel == FeatureLevel.Current, Patience));
+        await Wait.UntilAsync(() => cluster[0].Runtime.Meta.FeatureLevel == FeatureLevel.Current);
         var awaited = cluster[0].Runtime.Members.Members.Single(m => m.Name == "n3").Number;
         await cluster.StopAsync(2);
         await new Tenant(cluster[0].Runtime, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, Patience)
             .PutAsync("feature-level"u8.ToArray(), new LevelRecord(FeatureLevel.Current, [awaited]).Write());
         await cluster.StopAsync(0);
         await cluster.StartAsync(0);
-        Assert.True(SpinWait.SpinUntil(() => cluster[0].Runtime.FeatureLevel == FeatureLevel.Current, Patience));
+        await Wait.UntilAsync(() => cluster[0].Runtime.FeatureLevel == FeatureLevel.Current);
         Assert.Equal(FeatureLevel.Current, cluster[0].Runtime.Versions.ClusterLevel);
         Assert.Equal("1", (await cluster[0].DefaultTenant.GetAsync("k"))?.Text);
     }
@@ -74,7 +73,7 @@ public sealed class ClusterUpgradeTests
         await cluster.StopAsync(2);
         await new Tenant(cluster[0].Runtime, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, Patience)
             .PutAsync("feature-level"u8.ToArray(), new LevelRecord(FeatureLevel.Current, [3]).Write());
-        Assert.True(SpinWait.SpinUntil(() => cluster.Nodes[..2].All(n => n!.Runtime.Versions.ClusterLevel == FeatureLevel.Current), Patience));
+        await Wait.UntilAsync(() => cluster.Nodes[..2].All(n => n!.Runtime.Versions.ClusterLevel == FeatureLevel.Current));
         Assert.True((await cluster[0].DefaultTenant.PutAsync("k", "1")).Written);
     }
 
@@ -84,7 +83,7 @@ public sealed class ClusterUpgradeTests
         await using var cluster = new TestCluster(3, options => options.ManualUpgrade = options.NodeName == "n1");
         await cluster.StartAllAsync();
         await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WaitAsync(Patience);
-        Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => n!.Describe().Nodes.All(m => m.Alive)), Patience));
+        await Wait.UntilAsync(() => cluster.Nodes.All(n => n!.Describe().Nodes.All(m => m.Alive)));
         Assert.All(cluster.Nodes, n => Assert.False(n!.Members.Upgrade.CanBegin()));
         Assert.All([0, 1, 2], i => Assert.Equal(ReleasedFormat, FormatOf(cluster.DirectoryOf(i))));
         Assert.Equal(FeatureLevel.Current, await cluster[1].Members.UpgradeAsync());
@@ -95,7 +94,7 @@ public sealed class ClusterUpgradeTests
     {
         await using var cluster = new TestCluster(3, options => options.ManualUpgrade = options.NodeName == "n2");
         await cluster.StartAllAsync();
-        Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => n!.Describe().Nodes.All(m => m.Alive)), Patience));
+        await Wait.UntilAsync(() => cluster.Nodes.All(n => n!.Describe().Nodes.All(m => m.Alive)));
         var refusal = await Assert.ThrowsAsync<CutException>(() => cluster[0].Cuts.OpenAsync(CancellationToken.None));
         Assert.Contains("node n2 runs with --manual-upgrade", refusal.Message, StringComparison.Ordinal);
         Assert.Contains("'raftkv cluster upgrade'", refusal.Message, StringComparison.Ordinal);

@@ -3,15 +3,15 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Node;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Custom commands while nodes join, on nodes with real files and sockets.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class CustomCommandJoinTests : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-
     private readonly string _home = Directory.CreateTempSubdirectory("raftkv-join-").FullName;
 
     public void Dispose() => Directory.Delete(_home, recursive: true);
@@ -67,7 +67,7 @@ public sealed class CustomCommandJoinTests : IDisposable
         var request = new JoinRequest(
             name, $"127.0.0.1:{FreePorts.Take()}", Level: FeatureLevel.Current, CommandsHash: CommandsRecord.HashOf(commands));
         await node.Members.Admission.AnswerAsync(ClusterMessages.Serialize(request), names: null, CancellationToken.None);
-        Assert.True(SpinWait.SpinUntil(() => node.Runtime.Members.Find(name) is not null, Patience));
+        await Wait.UntilAsync(() => node.Runtime.Members.Find(name) is not null);
     }
 
     private async Task<RaftKvNode> StartAsync(string name, string? join)

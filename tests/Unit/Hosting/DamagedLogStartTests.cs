@@ -11,6 +11,7 @@ using RaftKv.Hosting.Node;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Transport;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
@@ -18,8 +19,6 @@ namespace RaftKv.Tests.Unit.Hosting;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class DamagedLogStartTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-
     private readonly PhysicalFileSystem _files = new();
 
     [Fact]

@@ -10,6 +10,7 @@ using RaftKv.Hosting.Node;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Groups;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
@@ -17,8 +18,6 @@ namespace RaftKv.Tests.Unit.Hosting;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class DamagedStoreFilesTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-
     private readonly MemoryDisk _disk = new();
 
     [Fact]
@@ -31,7 +30,7 @@ public sealed class DamagedStoreFilesTests
         _disk.CreateDirectory(directory);
         _disk.Open(Path.Combine(directory, "damaged-log.0"), OpenMode.CreateNew).Dispose();
         var damaged = new DamagedStores(open, _disk, NullLogger.Instance);
-        Assert.True(SpinWait.SpinUntil(() => runtime.Views.All(v => v.HasCaughtUp && !v.IsNew), Patience));
+        await Wait.UntilAsync(() => runtime.Views.All(v => v.HasCaughtUp && !v.IsNew));
 
         shard.Inbox.Post(shard.Checkpoints.Request);
         Assert.True(damaged.IsDue(default));

@@ -4,6 +4,7 @@ using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
@@ -12,8 +13,6 @@ namespace RaftKv.Tests.Unit.Hosting;
 public sealed class DamagedStoreTests
 {
     private const int Keys = 300;
-
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
     [Fact]
     public async Task A_damaged_store_is_replaced_by_the_data_of_the_other_nodes()
@@ -30,9 +29,7 @@ public sealed class DamagedStoreTests
         var node = await cluster.StartAsync(2);
         await node.FirstReady.WaitAsync(Patience);
         Assert.Equal(Keys, await CountAsync(node));
-        Assert.True(
-            SpinWait.SpinUntil(() => !Directory.EnumerateFiles(cluster.DirectoryOf(2), "damaged-*", SearchOption.AllDirectories).Any(), Patience),
-            "the damaged files were not deleted");
+        await Wait.UntilAsync(() => !Directory.EnumerateFiles(cluster.DirectoryOf(2), "damaged-*", SearchOption.AllDirectories).Any());
         await cluster.StopAsync(2);
         Assert.Empty(DirectoryInspection.Run(new Engine.Io.PhysicalFileSystem(), cluster.DirectoryOf(2), null, static _ => { }).Findings);
     }
@@ -81,10 +78,10 @@ public sealed class DamagedStoreTests
         await using var scrubber = new Scrubber(new ScrubbedNode(node.Running.Open), ClientClock.Default, 1L << 40,
             Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance);
         scrubber.Start();
-        Assert.True(SpinWait.SpinUntil(() => scrubber.DamagedStores > 0, Patience), "the damage was not found");
+        await Wait.UntilAsync(() => scrubber.DamagedStores > 0, "the damage was not found");
         if (nodes == 1)
         {
-            Assert.True(SpinWait.SpinUntil(() => scrubber.CompletedAt > 0, Patience));
+            await Wait.UntilAsync(() => scrubber.CompletedAt > 0);
             Assert.False(node.Failure.IsCompleted);
             Assert.Equal(Keys, await CountAsync(node));
             return;
@@ -141,7 +138,7 @@ public sealed class DamagedStoreTests
         await using var scrubber = new Scrubber(new ScrubbedNode(node.Running.Open), ClientClock.Default, 1L << 40,
             Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance);
         scrubber.Start();
-        Assert.True(SpinWait.SpinUntil(() => scrubber.CompletedAt > 0, Patience));
+        await Wait.UntilAsync(() => scrubber.CompletedAt > 0);
         Assert.Equal(0, scrubber.DamagedLog);
         Assert.False(node.Failure.IsCompleted);
         Assert.DoesNotContain(node.Runtime.RereadLog(), part => part.Damage is not null);
@@ -163,7 +160,7 @@ public sealed class DamagedStoreTests
             Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance))
         {
             scrubber.Start();
-            Assert.True(SpinWait.SpinUntil(() => scrubber.CompletedAt > 0 && Manifests().Except(manifests).Any(), Patience));
+            await Wait.UntilAsync(() => scrubber.CompletedAt > 0 && Manifests().Except(manifests).Any());
         }
 
         await cluster.StopAsync(0);

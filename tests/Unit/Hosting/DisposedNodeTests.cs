@@ -2,15 +2,15 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Calls of a node that was disposed. A loop that repeats unavailable requests must end then.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class DisposedNodeTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

@@ -32,8 +32,7 @@ public sealed class DivisionTests
                 await CheckScanAsync(tenant);
         });
         await node.Tenants.AlterAsync("orders", s => s with { Partitions = 5 });
-        while ((await node.Tenants.DescribeAsync("orders")).Groups.Count < 5)
-            await Task.Yield();
+        await Wait.UntilAsync(async () => (await node.Tenants.DescribeAsync("orders")).Groups.Count >= 5);
         await stop.CancelAsync();
         await Task.WhenAll([.. writers, scans]);
 

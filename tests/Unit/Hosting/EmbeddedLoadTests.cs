@@ -6,6 +6,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>What an embedded node tells a console about itself.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class EmbeddedLoadTests
 {
     [Fact]

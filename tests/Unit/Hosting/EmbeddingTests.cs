@@ -76,7 +76,7 @@ public sealed class EmbeddingTests : IDisposable
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.IncrementAsync("n");
         cluster[0].Runtime.Shards[0].Inbox.Post(static () => throw new InvalidOperationException("a defect (injected)"));
-        await NodeWaits.UntilAsync(() => !cluster[1].Runtime.IsConnected(1));
+        await Wait.UntilAsync(() => !cluster[1].Runtime.IsConnected(1));
         Assert.Equal(2, await cluster[1].DefaultTenant.IncrementAsync("n"));
     }
 
@@ -453,15 +453,15 @@ public sealed class EmbeddingTests : IDisposable
                 await node.DefaultTenant.PutAsync($"k{round}-{i}", "v");
             await node.FirstReady;
             // Changes of leadership are collected for a moment before they are logged.
-            await NodeWaits.UntilAsync(() =>
+            await Wait.UntilAsync(() =>
                 string.Join('\n', lines).Split("a checkpoint was taken")[^1].Contains("n1 leads group", StringComparison.Ordinal));
             // A leader raises the level and compares states also during a stop. These entries could follow the checkpoint.
             if (round == 0)
-                await NodeWaits.UntilAsync(() => node.Runtime.Groups.ReplicationFactor != 0
+                await Wait.UntilAsync(() => node.Runtime.Groups.ReplicationFactor != 0
                     && node.Runtime.Views.All(v => v.FeatureLevel == FeatureLevel.Current && !v.Machine.HasToCompareStates));
             if (node.DescribeReadiness() is { Ready: false } readiness)
                 Assert.Matches(StallReasons, readiness.Reason);
-            await NodeWaits.UntilAsync(() => node.IsReady && node.DescribeReadiness().Ready);
+            await Wait.UntilAsync(() => node.IsReady && node.DescribeReadiness().Ready);
             await node.TransferLeadershipsAsync();
             Assert.Equal("this node is stopping", node.DescribeReadiness().Reason);
         }

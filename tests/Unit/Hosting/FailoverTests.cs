@@ -10,6 +10,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Changes of leaders in a running cluster, and their records.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class FailoverTests
 {
     [Fact]
@@ -45,7 +46,7 @@ public sealed class FailoverTests
             await killed.KillAsync();
             var other = cluster.Nodes.First(n => n != killed);
             IReadOnlyList<FailoverDescription> found = [];
-            await NodeWaits.UntilAsync(async () =>
+            await Wait.UntilAsync(async () =>
             {
                 found = (await other.Node.Failovers.ListAsync(1000)).Failovers;
                 return terms.All(g => found.Any(f => f.Group == g.Key && f.Term > g.Value));
@@ -75,7 +76,7 @@ public sealed class FailoverTests
             var leader = cluster.Leader;
             var led = ListLedGroups(leader);
             await Task.WhenAll(led.Select(g => leader.CommitAsync(g.Id)));
-            await NodeWaits.UntilAsync(() =>
+            await Wait.UntilAsync(() =>
                 cluster.Nodes.All(n => n.Node.Describe().Groups.All(g => led.TrueForAll(l => l.Id != g.Id || g.Applied > l.Commit))));
             leader.Pause();
             if (led.Count > 0 && ListLedGroups(leader).Select(g => (g.Id, g.Term)).SequenceEqual(led.Select(g => (g.Id, g.Term))))

@@ -4,6 +4,7 @@ using RaftKv.Hosting;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
@@ -11,8 +12,6 @@ namespace RaftKv.Tests.Unit.Hosting;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class ForeignReaderTests : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-").FullName;
     private readonly InterposedFileSystem _files = new(new PhysicalFileSystem());
 

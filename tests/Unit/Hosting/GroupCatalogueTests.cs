@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Tests.Harness;
@@ -8,6 +9,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Adding, changing and removing data groups of a running cluster through <see cref="GroupCatalogue"/>.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class GroupCatalogueTests
 {
     [Fact]
@@ -95,7 +97,7 @@ public sealed class GroupCatalogueTests
         foreach (var name in (string[])["n3", "n1", "n2"])
         {
             await cluster[0].Groups.TransferLeadershipAsync(1, name);
-            for (var i = 0; (await cluster[2].Groups.ListAsync())[0].Leader != name; i++)
+            for (var i = 0; (await cluster[2].Groups.ListAsync())[0].Leader != name; i++, await Wait.PauseAsync())
                 await cluster[i % 3].DefaultTenant.PutAsync("k", $"{i}");
         }
 
@@ -103,13 +105,9 @@ public sealed class GroupCatalogueTests
         Assert.Null((await cluster[0].Groups.ListAsync())[0].PreferredLeader);
     }
 
-    /// <summary>Waits until no group is moving and a condition holds. Fails after 60 s.</summary>
-    private static async Task AwaitAsync(RaftKvNode node, Func<IReadOnlyList<GroupSummary>, bool> condition)
-    {
-        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(60));
-        while (await node.Groups.ListAsync(patience.Token) is var groups && (groups.Any(g => g.IsMoving) || !condition(groups)))
-            patience.Token.ThrowIfCancellationRequested();
-    }
+    /// <summary>Waits until no group is moving and a condition holds.</summary>
+    private static Task AwaitAsync(RaftKvNode node, Func<IReadOnlyList<GroupSummary>, bool> condition) =>
+        Wait.UntilAsync(async () => await node.Groups.ListAsync() is var groups && !groups.Any(g => g.IsMoving) && condition(groups));
 
     [Fact]
     public async Task Invalid_changes_of_groups_are_refused_with_a_reason_and_change_nothing()

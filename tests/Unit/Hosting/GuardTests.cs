@@ -12,6 +12,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Guarded keys, in tenants with one partition and with several.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class GuardTests
 {
     private static readonly HashRing Ring = new([new(1), new(2), new(3)], virtualNodes: 16);
@@ -90,8 +91,7 @@ public sealed class GuardTests
             StringComparison.Ordinal);
         await tenant.UnguardAsync("a/");
         await node.Api().Tenants.AlterAsync("orders", s => s with { Partitions = 3 });
-        while ((await node.Api().Tenants.DescribeAsync("orders")).Groups.Count < 3)
-            await Task.Yield();
+        await Wait.UntilAsync(async () => (await node.Api().Tenants.DescribeAsync("orders")).Groups.Count >= 3);
         Assert.Equal([new GuardDescription("{b}/", "{b}lock")], await tenant.ListGuardsAsync());
         await Assert.ThrowsAsync<StaleFencingTokenException>(() => tenant.PutAsync("{b}/1", "x").AsTask());
         Assert.True(await tenant.UnguardAsync("{b}/"));

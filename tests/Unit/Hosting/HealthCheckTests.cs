@@ -8,6 +8,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>The health check of an embedded node.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class HealthCheckTests
 {
     [Fact]
@@ -44,11 +45,11 @@ public sealed class HealthCheckTests
         // The founding needs all three nodes.
         await Task.WhenAll(cluster.Nodes.Select(node => node!.FirstReady));
         await cluster.StopAsync(2);
-        await NodeWaits.UntilAsync(async () => (await health.CheckHealthAsync()).Entries is var checks
+        await Wait.UntilAsync(async () => (await health.CheckHealthAsync()).Entries is var checks
             && checks["raftkv"].Status == HealthStatus.Healthy
             && checks["raftkv-replicas"] is { Status: HealthStatus.Degraded, Description: "groups 0-2: no connection to the replica on n3" });
         await cluster.StartAsync(2);
-        await NodeWaits.UntilAsync(async () => (await health.CheckHealthAsync()).Status == HealthStatus.Healthy);
+        await Wait.UntilAsync(async () => (await health.CheckHealthAsync()).Status == HealthStatus.Healthy);
 
         var whole = cluster[0].Describe();
         var lacking = whole with { Groups = [whole.Groups[0] with { Voters = ["n1", "n2"] }, whole.Groups[1] with { HaltedAt = 7 }] };

@@ -4,13 +4,12 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Watches;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 public sealed class KeySignalTests : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
-
     private readonly MemoryExecutor _executor = new(MemoryExecutorMode.Thread) { ParksWatches = true };
     private readonly Tenant _tenant;
 

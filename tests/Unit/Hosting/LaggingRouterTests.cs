@@ -8,6 +8,7 @@ using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Watches;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
@@ -15,7 +16,6 @@ namespace RaftKv.Tests.Unit.Hosting;
 public sealed class LaggingRouterTests : IDisposable
 {
     private static readonly HashRing Ring = new([new(1), new(2)], virtualNodes: 16);
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
     private static readonly string[] Keys = [.. Enumerable.Range(0, 16).Select(i => $"k{i}")];
 
     private readonly SeparateGroups _groups = new(2);

@@ -93,7 +93,7 @@ public sealed class LaterFormatTests : IDisposable
         {
             await node.DefaultTenant.PutAsync("k", "v");
             await node.Groups.SetWeightAsync(1, 2);
-            await NodeWaits.UntilAsync(() => File.Exists(Path.Combine(options.DataDirectory, "groups")));
+            await Wait.UntilAsync(() => File.Exists(Path.Combine(options.DataDirectory, "groups")));
         }
 
         PeerRegistry.Open(new PhysicalFileSystem(), Path.Combine(options.DataDirectory, "peers")).Check(2, "n2", 5);

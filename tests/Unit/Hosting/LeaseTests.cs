@@ -8,6 +8,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Leases and elections.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class LeaseTests
 {
     [ApiFact]
@@ -99,8 +100,7 @@ public sealed class LeaseTests
         await using var a = await tenant.LockAsync("a", new LockOptions { Owner = "x" });
         var b = await tenant.LockAsync("b", new LockOptions { Owner = "y" });
         var waits = tenant.LockAsync("a", new LockOptions { Owner = "y" });
-        while ((await tenant.ListLocksAsync("a").FirstAsync()).Waiting.Count == 0)
-            await Task.Yield();
+        await Wait.UntilAsync(async () => (await tenant.ListLocksAsync("a").FirstAsync()).Waiting.Count != 0);
         Assert.Contains(
             "y has held lock b since",
             (await Assert.ThrowsAsync<DeadlockException>(() => tenant.LockAsync("b", new LockOptions { Owner = "x" }))).Message,

@@ -4,13 +4,12 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 public sealed class LevelGateTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
-
     private readonly Gate _gate = new();
 
     [Fact]

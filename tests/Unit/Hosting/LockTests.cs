@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
@@ -9,6 +10,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Locks, on a single node or on <see cref="FakeExecutor"/>.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class LockTests
 {
     [ApiFact]
@@ -115,7 +117,7 @@ public sealed class LockTests
         await using var registration = held.Lost.Register(lost.SetResult);
         executor.ForcedStatus = OperationStatus.Unavailable;
         executor.Now += 4_000_000_000_000;
-        await lost.Task.WaitAsync(TimeSpan.FromSeconds(30));
+        await lost.Task.WaitAsync(TimeSpan.FromSeconds(30), Ambient.Time);
         executor.ForcedStatus = null;
         Assert.Null(await tenant.TryLockAsync("orders"));
         await held.DisposeAsync();
@@ -150,7 +152,7 @@ public sealed class LockTests
         Assert.Null(escaped);
         Assert.Equal("planted by the test", reported?.Message);
         executor.Now += 4_000_000_000_000;
-        await lost.Task.WaitAsync(TimeSpan.FromSeconds(30));
+        await lost.Task.WaitAsync(TimeSpan.FromSeconds(30), Ambient.Time);
     }
 
     /// <summary>Two renewals may be under way, and the answer that reports the loss may arrive before the success of the earlier renewal.</summary>
@@ -165,7 +167,7 @@ public sealed class LockTests
         await using var registration = held.Lost.Register(lost.SetResult);
         held.MarkLost();
         held.RestartTimeToLive(executor.Now);
-        await lost.Task.WaitAsync(TimeSpan.FromSeconds(30));
+        await lost.Task.WaitAsync(TimeSpan.FromSeconds(30), Ambient.Time);
     }
 
     /// <summary>

@@ -3,6 +3,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
@@ -22,6 +23,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Three nodes hold one group each, and one of them is given up.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class LostGroupTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(3);
@@ -148,7 +150,7 @@ public sealed class LostGroupTests
         foreach (var tenant in saved)
         {
             // Routes follow the catalogue in the background, and a lost group redirects no request.
-            await NodeWaits.UntilAsync(() => tenant.Client.RouteOf("k"u8).Group != 2);
+            await Wait.UntilAsync(() => tenant.Client.RouteOf("k"u8).Group != 2);
             Assert.Equal("old", (await tenant.GetAsync("k"))?.Text);
             await tenant.PutAsync("k", "new");
         }
@@ -162,6 +164,7 @@ public sealed class LostGroupTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
+    [Trait(Timing.Name, Timing.Real)]
     public async Task The_default_tenant_goes_on_in_the_next_group_after_the_removal_of_its_lost_one(bool replaces)
     {
         await using var cluster = await StartAsync(lost: 1);
@@ -174,7 +177,7 @@ public sealed class LostGroupTests
         using var client = new RaftKvClient(options);
         await client.Tenant.PutAsync("k", "old");
         var revision = (await _node.DefaultTenant.GetAsync("k"))!.Value.Revision;
-        using var end = new CancellationTokenSource(Patience);
+        using var end = new TimeLimit(Patience);
         var feed = new TenantFeed(Parts.Catalogue, Parts.Requests, null, "later"u8.ToArray());
         var following = feed.RunAsync(end.Token);
         var directory = cluster.DirectoryOf(0) + "-backups";
@@ -185,7 +188,7 @@ public sealed class LostGroupTests
 
         await AssertRefusedAsync(directory, new() { Replace = replaces }, "Remove the group");
         await _node.Groups.RemoveAsync(1).WaitAsync(Patience);
-        await NodeWaits.UntilAsync(() => _node.DefaultKeys.RouteOfPartition(0).Group == 2 && client.Executor.DefaultRoute.Group == 2);
+        await Wait.UntilAsync(() => _node.DefaultKeys.RouteOfPartition(0).Group == 2 && client.Executor.DefaultRoute.Group == 2);
         await Assert.ThrowsAsync<GroupChangeException>(() => _node.Groups.RemoveAsync(2));
         await client.Tenant.PutAsync("later", "new");
         Assert.True((await _node.DefaultTenant.GetAsync("later"))!.Value.Revision > revision + (1UL << 39));
@@ -202,7 +205,7 @@ public sealed class LostGroupTests
         using var fresh = new RaftKvClient(options);
         Assert.Equal("old", (await fresh.Tenant.GetAsync("k"))?.Text);
         var other = (_victim + 2) % 3;
-        await NodeWaits.UntilAsync(() => cluster[other].Describe().DefaultGroup == 2);
+        await Wait.UntilAsync(() => cluster[other].Describe().DefaultGroup == 2);
         await cluster.StopAsync(other);
         Assert.Equal("old", (await (await cluster.StartAsync(other)).DefaultTenant.GetAsync("k"))?.Text);
     }
@@ -223,7 +226,7 @@ public sealed class LostGroupTests
         await AssertRefusedAsync(directory, new() { Replace = true }, "Remove the group");
         Assert.True((await _node.Groups.DescribeAsync(2)).IsGivenUp);
         await _node.Groups.RemoveAsync(2).WaitAsync(Patience);
-        await NodeWaits.UntilAsync(() => _node.Describe().Groups.All(g => g.Id != 2));
+        await Wait.UntilAsync(() => _node.Describe().Groups.All(g => g.Id != 2));
         await _node.RestoreAsync(directory, new() { Replace = true });
         Assert.Equal("old", (await database.GetAsync("k"))?.Text);
         Assert.Empty((await _node.BackupAsync(directory)).IncompleteTenants);
@@ -249,9 +252,9 @@ public sealed class LostGroupTests
         await GiveUpAsync(cluster);
 
         // On an overloaded machine, the answers can miss the start's time limits, the shortest of which is a second.
-        var began = Stopwatch.GetTimestamp();
+        var began = Ambient.Time.GetTimestamp();
         await cluster.StartAsync(_victim);
-        Assert.True(cluster[_victim].Runtime.Failure.IsCompleted || Stopwatch.GetElapsedTime(began).TotalSeconds > 1);
+        Assert.True(cluster[_victim].Runtime.Failure.IsCompleted || Ambient.Time.GetElapsedTime(began).TotalSeconds > 1);
         await AssertRemovedAsync(cluster[_victim]);
         await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StopAsync));
 
@@ -279,7 +282,7 @@ public sealed class LostGroupTests
         var tenant = cluster[0].DefaultTenant;
         await tenant.PutAsync("k", "old");
         await cluster[0].Groups.ChangeAsync(map => map.With(map.Find(1)! with { IsLost = true }), default);
-        await NodeWaits.UntilAsync(() => cluster[0].Runtime.IsGivenUp(1));
+        await Wait.UntilAsync(() => cluster[0].Runtime.IsGivenUp(1));
         await Assert.ThrowsAsync<UnavailableException>(async () => await tenant.GetAsync("k"));
         await Assert.ThrowsAsync<UnavailableException>(async () => await tenant.PutAsync("k", "new"));
         await cluster[0].AwaitAppliedAsync("k", "old");
@@ -319,7 +322,7 @@ public sealed class LostGroupTests
         Assert.False(_node.Runtime.Groups.IsLost(1) || keeper.IsDue(default) || keeper.IsDue(new(long.MaxValue, true, true)));
         await Assert.ThrowsAsync<GroupChangeException>(() => _node.Groups.RemoveAsync(1));
         await _node.Members.UpgradeAsync();
-        await NodeWaits.UntilAsync(() => keeper.IsDue(new(long.MaxValue, true, true)));
+        await Wait.UntilAsync(() => keeper.IsDue(new(long.MaxValue, true, true)));
     }
 
     [Fact]
@@ -335,7 +338,7 @@ public sealed class LostGroupTests
         await _node.Groups.ChangeAsync(map => map.With(map.Find(1)! with { Former = map.Find(1)!.Replicas }), default);
         await GiveUpAsync(cluster);
         await _node.Members.UpgradeAsync();
-        await NodeWaits.UntilAsync(() => _node.Runtime.FeatureLevel == FeatureLevel.Current);
+        await Wait.UntilAsync(() => _node.Runtime.FeatureLevel == FeatureLevel.Current);
 
         await Parts.Moves.ReportAsync(move, 0, default);
         await Assert.ThrowsAsync<UnavailableException>(() =>
@@ -366,7 +369,7 @@ public sealed class LostGroupTests
         await GiveUpAsync(cluster);
         await _node.Tenants.DropAsync("a");
         await _node.Groups.RemoveAsync(1).WaitAsync(Patience);
-        await NodeWaits.UntilAsync(() => _node.DefaultKeys.RouteOfPartition(0).Group == 2);
+        await Wait.UntilAsync(() => _node.DefaultKeys.RouteOfPartition(0).Group == 2);
         Assert.Equal((true, true), (await WriteAsync(_node.DefaultTenant) > ofDefault, await WriteAsync(await CreateAsync("a", 3)) > ofOther));
 
         static async Task<ulong> WriteAsync(Tenant tenant)
@@ -381,13 +384,13 @@ public sealed class LostGroupTests
         var cluster = new TestCluster(3, o =>
         {
             (o.Groups, o.ReplicationFactor, o.RequestTimeout, o.ManualUpgrade) = (3, 1, Patience / 3, !isUpgraded);
-            o.ClientAddress = "127.0.0.1:0";
+            o.ClientAddress = Ambient.Simulator is not null ? null : "127.0.0.1:0";
         });
         await cluster.StartAllAsync();
         await cluster.AwaitSingleReplicasAsync();
         _victim = (int)cluster[0].Runtime.Groups.Find(lost)!.Replicas[0] - 1;
         _node = cluster[(_victim + 1) % 3];
-        await NodeWaits.UntilAsync(() => !isUpgraded || cluster.Nodes.All(n => n!.Runtime.FeatureLevel == FeatureLevel.Current));
+        await Wait.UntilAsync(() => !isUpgraded || cluster.Nodes.All(n => n!.Runtime.FeatureLevel == FeatureLevel.Current));
         return cluster;
     }
 
@@ -400,10 +403,10 @@ public sealed class LostGroupTests
     private async Task GiveUpAsync(TestCluster cluster)
     {
         await _node.Members.GiveUpAsync($"n{_victim + 1}");
-        await NodeWaits.UntilAsync(() => cluster.Nodes.All(n => n is null || n.Describe().Groups.Any(g => g.IsGivenUp)));
+        await Wait.UntilAsync(() => cluster.Nodes.All(n => n is null || n.Describe().Groups.Any(g => g.IsGivenUp)));
         // The new members alone show the loss. The map of groups follows separately.
         var map = await _node.Members.Records.ReadGroupsAsync(default);
-        await NodeWaits.UntilAsync(() => cluster.Nodes.All(n => n is null || n.Runtime.Groups.Version >= map.Version));
+        await Wait.UntilAsync(() => cluster.Nodes.All(n => n is null || n.Runtime.Groups.Version >= map.Version));
     }
 
     /// <summary>Creates a tenant with a partition in each of the groups, and with the key <c>k</c>.</summary>
@@ -419,7 +422,7 @@ public sealed class LostGroupTests
 
     private async Task AwaitMovesAsync(int count)
     {
-        using var late = new CancellationTokenSource(Patience);
+        using var late = new TimeLimit(Patience);
         await foreach (var _ in Parts.Catalogue.WatchAsync(PartitionMoveRecord.Prefix, late.Token))
         {
             if (await Parts.Catalogue.ListMovesAsync(late.Token).CountAsync(late.Token) == count)

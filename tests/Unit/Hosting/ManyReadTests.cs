@@ -22,7 +22,7 @@ public sealed class ManyReadTests
         var kv = await node.Tenants.CreateAsync("orders", new TenantSettings { Partitions = 4 });
         var keys = await RangeTests.FillAsync(kv, "k", 20);
         var executor = new WatchedExecutor(node.Executor);
-        var reader = new Tenant(executor, kv.Client.Keys, new CommandLimits(), Patience);
+        var reader = new Tenant(executor, kv.Client.Keys, new CommandLimits(), Wait.Patience);
         for (var attempt = 0; executor.HasSubmitted; attempt++)
         {
             Assert.InRange(attempt, 0, 1_000);

@@ -1,34 +1,35 @@
 using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Transport;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Node;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Joining, draining and removing nodes of a running cluster.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class MemberDirectoryTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
-
     [Fact]
     public async Task The_description_has_the_time_at_which_a_node_was_lost()
     {
         await using var cluster = new TestCluster(3);
         await cluster.StartAllAsync();
-        Assert.True(SpinWait.SpinUntil(() => Third() is { Alive: true, DisconnectedAt: null }, Patience));
+        await Wait.UntilAsync(() => Third() is { Alive: true, DisconnectedAt: null });
         await cluster[2].FirstReady;
-        var before = DateTimeOffset.UtcNow.AddMilliseconds(-1);
+        var before = Ambient.Time.GetUtcNow().AddMilliseconds(-1);
         await cluster.StopAsync(2);
-        Assert.True(SpinWait.SpinUntil(() => Third() is { Alive: false, DisconnectedAt: not null }, Patience));
-        Assert.InRange(Third().DisconnectedAt!.Value, before, DateTimeOffset.UtcNow);
+        await Wait.UntilAsync(() => Third() is { Alive: false, DisconnectedAt: not null });
+        Assert.InRange(Third().DisconnectedAt!.Value, before, Ambient.Time.GetUtcNow());
         await cluster.StartAsync(2);
-        Assert.True(SpinWait.SpinUntil(() => Third() is { Alive: true, DisconnectedAt: null }, Patience));
+        await Wait.UntilAsync(() => Third() is { Alive: true, DisconnectedAt: null });
 
         NodeDescription Third() => cluster[0].Describe().Nodes[2];
     }
@@ -46,7 +47,7 @@ public sealed class MemberDirectoryTests
         await joined.AwaitPeersAsync();
         var waits = new ConcurrentQueue<string>();
         await joined.Members.RemoveAsync("n2", new Progress<string>(waits.Enqueue));
-        await NodeWaits.UntilAsync(() => waits.Any(wait => wait.StartsWith("other nodes are taking over group", StringComparison.Ordinal)));
+        await Wait.UntilAsync(() => waits.Any(wait => wait.StartsWith("other nodes are taking over group", StringComparison.Ordinal)));
         Assert.StartsWith("this node was removed from the cluster;", await cluster[1].Failure.WaitAsync(Patience));
         await cluster[0].AwaitMembersAsync(listed => listed.All(m => m is { Alive: true, Votes: 3 }));
         var members = await cluster[0].Members.ListAsync();
@@ -87,8 +88,8 @@ public sealed class MemberDirectoryTests
         await leaving.FirstReady.WaitAsync(Patience);
         var waits = new ConcurrentQueue<string>();
         var removal = cluster[0].Members.RemoveAsync("n2", new Progress<string>(waits.Enqueue));
-        await NodeWaits.UntilAsync(() => waits.Contains("it is unready, and serves its clients until its drain time ends"));
-        await NodeWaits.UntilAsync(() => leaving.DescribeReadiness().Reason == "this node is being removed from the cluster");
+        await Wait.UntilAsync(() => waits.Contains("it is unready, and serves its clients until its drain time ends"));
+        await Wait.UntilAsync(() => leaving.DescribeReadiness().Reason == "this node is being removed from the cluster");
         await leaving.DefaultTenant.PutAsync("k", "1");
         await cluster[0].Members.DrainAsync("n2", drain: false);
         await Assert.ThrowsAsync<MembershipException>(() => removal.WaitAsync(Patience));

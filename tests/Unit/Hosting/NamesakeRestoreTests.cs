@@ -9,6 +9,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>A backup has the tenant acme with the value "old" and one token. The cluster has a tenant of that name with the value "new".</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class NamesakeRestoreTests : IAsyncLifetime
 {
     private const string Name = "acme", LeftOut = "Tenant acme is left out", Replaced = "Tenant acme was created separately";

@@ -1,24 +1,24 @@
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.DependencyInjection;
 using RaftKv.Caching;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
 using RaftKv.Tests.Harness;
 using Xunit;
-using static RaftKv.Tests.Unit.Hosting.NodeWaits;
+using static RaftKv.Tests.Harness.Wait;
 using Cluster = RaftKv.Testing.TestCluster;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>A tenant is dropped and created again. Its handles follow the name, and running work does not.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class NamesakeTests : IAsyncLifetime
 {
     private const string Name = "acme";
-
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
 
     private Cluster _cluster = null!;
     private Tenant _named = null!;
@@ -66,7 +66,7 @@ public sealed class NamesakeTests : IAsyncLifetime
             stop.Token);
         var (former, cancellation) = await began.Task.WaitAsync(Patience);
         await CreateAgainAsync();
-        await UntilAsync(() => cancellation.IsCancellationRequested);
+        await Wait.UntilAsync(() => cancellation.IsCancellationRequested);
 
         using var batch = _named.CreateBatch();
         batch.Put("key", "old");
@@ -79,7 +79,7 @@ public sealed class NamesakeTests : IAsyncLifetime
         Assert.Equal(10, await _named.Queue("mail").CountAsync());
 
         await _named.Queue("jobs").EnqueueAsync("new");
-        await UntilAsync(async () => (await _named.GetAsync("done"))?.Text == "new");
+        await Wait.UntilAsync(async () => (await _named.GetAsync("done"))?.Text == "new");
         await stop.CancelAsync();
         await workers;
     }
@@ -156,7 +156,7 @@ public sealed class NamesakeTests : IAsyncLifetime
     {
         await using var held = await _named.LockAsync("lock", new() { Owner = "app", TimeToLive = TimeSpan.FromHours(1) });
         var waiting = _named.LockAsync("lock");
-        await UntilAsync(async () => (await _named.ListLocksAsync().SingleAsync()).Waiting.Count == 1);
+        await Wait.UntilAsync(async () => (await _named.ListLocksAsync().SingleAsync()).Waiting.Count == 1);
         var next = await CreateAgainAsync();
         await IsRefusedAsync(waiting);
         await next.AcquireLockAsync("lock", "app", new() { TimeToLive = TimeSpan.FromMinutes(5) });
@@ -175,7 +175,7 @@ public sealed class NamesakeTests : IAsyncLifetime
         await CreateAgainAsync();
         await queue.EnqueueAsync("new");
         var fresh = await queue.DequeueAsync();
-        await UntilAsync(() => old.Lost.IsCancellationRequested);
+        await Wait.UntilAsync(() => old.Lost.IsCancellationRequested);
         Assert.False(await old.CompleteAsync());
         Assert.True(await fresh.CompleteAsync());
     }
@@ -187,7 +187,7 @@ public sealed class NamesakeTests : IAsyncLifetime
         await IsRefusedAsync(_cluster.Api().Tenants.AlterAsync(Name, settings =>
         {
             if (calls++ == 0)
-                Task.Run(CreateAgainAsync).Wait();
+                Task.Run(CreateAgainAsync).ForBlocking().Wait();
             return settings with { MaxKeys = 7 };
         }));
         Assert.Equal(0, (await Operator.DescribeAsync(Name)).Settings.MaxKeys);
@@ -213,7 +213,7 @@ public sealed class NamesakeTests : IAsyncLifetime
         await cache.SetAsync("key", "old");
         var local = new HybridCacheEntryOptions { Flags = HybridCacheEntryFlags.DisableDistributedCache };
         await Operator.DropAsync(Name);
-        await UntilAsync(async () => await cache.GetOrCreateAsync("key", _ => ValueTask.FromResult("new"), local) == "new");
+        await Wait.UntilAsync(async () => await cache.GetOrCreateAsync("key", _ => ValueTask.FromResult("new"), local) == "new");
     }
 
     [ApiFact]

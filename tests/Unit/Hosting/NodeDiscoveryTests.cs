@@ -13,6 +13,7 @@ using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
@@ -20,8 +21,6 @@ namespace RaftKv.Tests.Unit.Hosting;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class NodeDiscoveryTests : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(120);
-
     private readonly string _home = Directory.CreateTempSubdirectory("raftkv-discovery-").FullName;
     private readonly string[] _addresses = [.. Enumerable.Range(0, 4).Select(_ => $"127.0.0.1:{FreePorts.Take()}")];
 
@@ -45,7 +44,7 @@ public sealed class NodeDiscoveryTests : IDisposable
             Assert.True(nodes[0].Running.Number > 4);
             Assert.Equal("v", await TestCluster.GetAsync(nodes[0], "k"));
 
-            await NodeWaits.UntilAsync(() => nodes[1].Runtime.IsConnected(nodes[3].Running.Number));
+            await Wait.UntilAsync(() => nodes[1].Runtime.IsConnected(nodes[3].Running.Number));
             await RemoveAsync(nodes[1], "n3").WaitAsync(Patience);
             Assert.Contains("was removed", await nodes[3].Failure.WaitAsync(Patience), StringComparison.Ordinal);
             Assert.True(nodes[3].Lifecycle.AwaitsStop);
@@ -165,7 +164,7 @@ public sealed class NodeDiscoveryTests : IDisposable
     public async Task A_node_below_the_level_of_the_cluster_fails()
     {
         await using var node = await StartAloneAsync();
-        await NodeWaits.UntilAsync(() => node.Runtime.Versions.ClusterLevel == FeatureLevel.Current);
+        await Wait.UntilAsync(() => node.Runtime.Versions.ClusterLevel == FeatureLevel.Current);
         node.Runtime.Versions.ClusterLevel = FeatureLevel.Current + 1;
         var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => RaftKvNode.StartAsync(Options(1)).WaitAsync(Patience));
         Assert.EndsWith("start the node with a later version of RaftKv", refusal.Message, StringComparison.Ordinal);
@@ -215,8 +214,8 @@ public sealed class NodeDiscoveryTests : IDisposable
         await using var node = await StartAloneAsync(WithSecret(0));
         await using var other = new RaftKvNode(WithSecret(1));
         _ = other.Lifecycle.OpenAsync(NullLoggerFactory.Instance, CancellationToken.None);
-        Assert.True(SpinWait.SpinUntil(
-            () => other.DescribeReadiness().Reason!.Contains("another cluster secret", StringComparison.Ordinal), Patience));
+        await Wait.UntilAsync(
+            () => other.DescribeReadiness().Reason!.Contains("another cluster secret", StringComparison.Ordinal));
     }
 
     [Fact]
@@ -229,7 +228,7 @@ public sealed class NodeDiscoveryTests : IDisposable
         using var host = builder.Build();
         await host.StartAsync().WaitAsync(Patience);
         var node = host.Services.GetRequiredService<RaftKvNode>();
-        Assert.True(SpinWait.SpinUntil(() => node.DescribeReadiness().Reason!.Contains(_addresses[2], StringComparison.Ordinal), Patience));
+        await Wait.UntilAsync(() => node.DescribeReadiness().Reason!.Contains(_addresses[2], StringComparison.Ordinal));
         await host.StopAsync().WaitAsync(Patience);
         Assert.Equal("this node has stopped", node.DescribeReadiness().Reason);
     }

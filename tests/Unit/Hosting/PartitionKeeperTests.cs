@@ -120,8 +120,7 @@ public sealed class PartitionKeeperTests : IDisposable
             : (OperationStatus.Unavailable, "no leader");
         _heldUp.Before = operation => operation.Group != 3 ? null : async () => await Task.Yield();
         var keeperRun = RunKeeperAsync();
-        while (moves.Exists(m => _groups[3].Count(new Space(m.Partition, Keyspace.User)) == 0) && !keeperRun.IsCompleted)
-            await Task.Yield();
+        await Wait.UntilAsync(() => !moves.Exists(m => _groups[3].Count(new Space(m.Partition, Keyspace.User)) == 0) || keeperRun.IsCompleted);
         await _tenants.MoveAsync("a", 0, 2).WaitAsync(TimeSpan.FromSeconds(30));
         await _tenants.MoveAsync("b", 0, 1).WaitAsync(TimeSpan.FromSeconds(30));
         Assert.Equal((2u, 1u), ((await _tenants.DescribeAsync("a")).Groups[0], (await _tenants.DescribeAsync("b")).Groups[0]));
@@ -151,8 +150,7 @@ public sealed class PartitionKeeperTests : IDisposable
                     : null;
         _heldUp.Before = operation => CommandEnvelope.Kind(operation.Command.Span) != CommandKind.Import ? null : async () => await Task.Yield();
         var keeperRun = RunKeeperAsync();
-        while (Volatile.Read(ref imports) < 2 && !keeperRun.IsCompleted)
-            await Task.Yield();
+        await Wait.UntilAsync(() => Volatile.Read(ref imports) >= 2 || keeperRun.IsCompleted);
         var halves = Assert.Single(await _tenants.Parts.Moves.ReadMovesLocallyAsync(default)).Halves;
         await _tenants.MoveAsync("orders", 0, partition.Group).WaitAsync(TimeSpan.FromSeconds(30));
         await keeperRun;
@@ -202,8 +200,7 @@ public sealed class PartitionKeeperTests : IDisposable
             await Assert.ThrowsAsync<UnavailableException>(() => _tenants.DropAsync("many"));
         asked.Clear();
         var keeperRun = RunKeeperAsync();
-        while (asked.Count <= 64 && !keeperRun.IsCompleted)
-            await Task.Yield();
+        await Wait.UntilAsync(() => asked.Count > 64 || keeperRun.IsCompleted);
         await _tenants.MoveAsync("a", 0, 2).WaitAsync(TimeSpan.FromSeconds(30));
         (_groups[3].Fault, _heldUp.Before) = (null, null);
         await keeperRun;
@@ -273,8 +270,7 @@ public sealed class PartitionKeeperTests : IDisposable
         await _tenants.BeginMoveAsync("b", 0, 2);
         _keeper = CreateKeeper(longestCommand: 1_000);
         var keeperRun = RunKeeperAsync();
-        while (sending.Count < 2 && !keeperRun.IsCompleted)
-            await Task.Yield();
+        await Wait.UntilAsync(() => sending.Count >= 2 || keeperRun.IsCompleted);
         await _tenants.MoveAsync("c", 0, 2).WaitAsync(TimeSpan.FromSeconds(30));
         Assert.Equal((1u, 1u), ((await _tenants.DescribeAsync("a")).Groups[0], (await _tenants.DescribeAsync("b")).Groups[0]));
         _heldUp.Before = null;

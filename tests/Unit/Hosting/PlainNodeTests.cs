@@ -2,15 +2,15 @@ using RaftKv.Engine.Encryption;
 using RaftKv.Hosting;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Nodes without a master key beside nodes that have one.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class PlainNodeTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
-
     private readonly string _key = MasterKey.CreateText();
 
     [Fact]
@@ -42,7 +42,7 @@ public sealed class PlainNodeTests
     {
         var forgotten = $"n{plain + 1}";
         await using var cluster = new TestCluster(3, o => o.MasterKey = o.NodeName == forgotten ? null : _key);
-        await cluster.StartAllAsync();
+        await cluster.StartUnsettledAsync();
         Assert.Contains("--allow-unencrypted", await cluster[plain].Failure.WaitAsync(Patience), StringComparison.Ordinal);
         await cluster.StopAsync(plain);
         forgotten = "";

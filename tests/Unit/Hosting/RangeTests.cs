@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Tenants;
@@ -12,6 +13,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Ranges of a tenant whose partitions lie in several groups.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed partial class RangeTests : IAsyncLifetime
 {
     private static readonly LockOptions ForADay = new() { TimeToLive = TimeSpan.FromDays(1) };
@@ -21,7 +23,7 @@ public sealed partial class RangeTests : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        _cluster = await MemoryCluster.StartAsync(1, o => (o.Groups, o.RequestTimeout) = (3, Patience));
+        _cluster = await MemoryCluster.StartAsync(1, o => (o.Groups, o.RequestTimeout) = (3, Wait.Patience));
         _kv = await _cluster.Nodes[0].Api().Tenants.CreateAsync("a", new TenantSettings { Partitions = 4 });
     }
 
@@ -62,7 +64,7 @@ public sealed partial class RangeTests : IAsyncLifetime
         await _kv.PutAsync("kx", "", new() { ExpiresAfter = TimeSpan.FromMinutes(1) });
         await _cluster.Clock.AdvanceAsync(TimeSpan.FromMinutes(2));
         await using var held = await _kv.LockAsync("klock", ForADay);
-        using var late = new CancellationTokenSource(Patience);
+        using var late = new TimeLimit(Wait.Patience);
         await using var watch = _kv.WatchAsync("k", default, late.Token).GetAsyncEnumerator();
         await watch.MoveNextAsync();
         Assert.Equal(601, await _kv.CountAsync(KeyRange.Prefix("k")));
@@ -171,7 +173,7 @@ public sealed partial class RangeTests : IAsyncLifetime
             ("Deletions of ranges", kv.DeleteRangeAsync(KeyRange.All).AsTask()),
         ];
         foreach (var (feature, call) in calls)
-            Assert.Matches($"^{feature} need .* 5", (await Assert.ThrowsAsync<UnavailableException>(() => call.WaitAsync(Patience))).Message);
+            Assert.Matches($"^{feature} need .* 5", (await Assert.ThrowsAsync<UnavailableException>(() => call.WaitAsync(Wait.Patience))).Message);
     }
 
     /// <summary>Writes numbered keys, each with its number as the value.</summary>

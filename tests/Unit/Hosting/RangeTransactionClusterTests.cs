@@ -1,3 +1,4 @@
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Transactions;
@@ -10,6 +11,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Ranges in the transactions of a running node.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class RangeTransactionClusterTests
 {
     [Theory]
@@ -76,7 +78,7 @@ public sealed class RangeTransactionClusterTests
         await using var cluster = await MemoryCluster.StartAsync(1, o => (o.ManualUpgrade, o.RequestTimeout) = (true, TimeSpan.FromHours(1)));
         foreach (var action in new Func<TenantTransaction, Task>[] { tx => NamesAsync(tx), async tx => tx.Put("x", await NamesAsync(tx)) })
         {
-            var running = cluster.Tenant.TransactAsync(action).WaitAsync(TimeSpan.FromMinutes(1));
+            var running = cluster.Tenant.TransactAsync(action).WaitAsync(TimeSpan.FromMinutes(1), Ambient.Time);
             Assert.Matches("^Ranges in transactions need feature level 5", (await Assert.ThrowsAsync<UnavailableException>(() => running)).Message);
         }
     }

@@ -11,6 +11,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Ranges of keys in the delegate of a transaction. Each tenant begins with the keys b2, b4 and b6.</summary>
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class RangeTransactionTests : IDisposable
 {
     private static readonly HashRing Ring = new([new(1), new(2), new(3)], virtualNodes: 16);

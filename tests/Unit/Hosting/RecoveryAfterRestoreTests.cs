@@ -2,15 +2,15 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>A restored cluster, whose revisions begin at the date, loses its majority.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class RecoveryAfterRestoreTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-
     /// <summary>Revisions far ahead of the date would stay above those of a later restore.</summary>
     [Fact]
     public async Task A_recovery_raises_the_revisions_of_restored_and_new_tenants_by_one_jump()
@@ -19,7 +19,7 @@ public sealed class RecoveryAfterRestoreTests
         await cluster.StartAllAsync();
         await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WaitAsync(Patience);
         // The restore of the default tenant needs the feature level, which a new cluster reaches within seconds.
-        Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => n!.Runtime.Views.All(v => v.FeatureLevel >= 2)), Patience));
+        await Wait.UntilAsync(() => cluster.Nodes.All(n => n!.Runtime.Views.All(v => v.FeatureLevel >= 2)));
         var backup = new MemoryBackup();
         backup.Put(backup.Add("default", null), "k", "v");
         // Each group is likely to get a partition of the dropped tenant.

@@ -4,22 +4,22 @@ using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Members that groups cannot do without leave the cluster only when an operator gives them up.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class ReplacementTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
-
     [Fact]
     public async Task Two_voters_of_a_group_are_neither_replaced_nor_removed_until_they_are_given_up()
     {
         await using var cluster = new TestCluster(5, o => o.Groups = 1);
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("k", "1");
-        await NodeWaits.UntilAsync(() => cluster.Nodes.All(n => n!.Runtime.Groups.Groups is [{ Replicas.Count: 3, Former.Count: 0 }]));
+        await Wait.UntilAsync(() => cluster.Nodes.All(n => n!.Runtime.Groups.Groups is [{ Replicas.Count: 3, Former.Count: 0 }]));
         var voters = cluster[0].Runtime.Groups.Groups[0].Replicas.Select(number => (int)number - 1).ToArray();
         var (survivor, lost) = (cluster[voters[0]], voters[1..]);
         var names = lost.Select(i => cluster[i].Name).ToArray();
@@ -31,6 +31,7 @@ public sealed class ReplacementTests
         foreach (var name in names)
             Assert.Contains(reason, (await Assert.ThrowsAsync<RaftKvStartException>(() => JoinEmptyAsync(name))).Message, StringComparison.Ordinal);
         await cluster.StartAsync(lost[0]);
+        await survivor.AwaitMembersAsync(members => members[lost[0]].Alive);
         Assert.Equal("1", (await survivor.DefaultTenant.GetAsync("k"))?.Text);
         await Assert.ThrowsAsync<MembershipException>(() => survivor.Members.GiveUpAsync(names[1]));
 
@@ -41,12 +42,12 @@ public sealed class ReplacementTests
         var blocked = await Assert.ThrowsAsync<UnavailableException>(() => survivor.Members.RemoveAsync(names[0]).WaitAsync(Patience));
         Assert.Contains(reason, blocked.Message, StringComparison.Ordinal);
         Assert.StartsWith(reason, (await survivor.Members.ListAsync())[lost[0]].DrainObstacle, StringComparison.Ordinal);
-        await NodeWaits.UntilAsync(() => !survivor.IsReady);
+        await Wait.UntilAsync(() => !survivor.IsReady);
 
         foreach (var name in names)
             await survivor.Members.GiveUpAsync(name);
         await (await JoinEmptyAsync(names[0])).FirstReady.WaitAsync(Patience);
-        await NodeWaits.UntilAsync(() => survivor.IsReady);
+        await Wait.UntilAsync(() => survivor.IsReady);
         await survivor.Groups.AddAsync();
         Assert.Equal([0, 1], (await survivor.Groups.ListAsync()).Select(g => g.Weight));
 

@@ -5,6 +5,7 @@ using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using RaftKv.Caching;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Locks;
@@ -13,16 +14,16 @@ using RaftKv.Redis;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
-using static RaftKv.Tests.Unit.Hosting.NodeWaits;
+using static RaftKv.Tests.Harness.Wait;
 using Cluster = RaftKv.Testing.TestCluster;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>What the clients of a running cluster see of a restore.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class RollbackTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
     private static readonly RestoreOptions Replace = new() { Replace = true };
 
     [Fact]
@@ -40,7 +41,7 @@ public sealed class RollbackTests
         for (var round = 0; round < 9; round++)
         {
             var before = transfers;
-            await UntilAsync(() => transfers > before + 10 || clients.Exists(client => client.IsCompleted));
+            await Wait.UntilAsync(() => transfers > before + 10 || clients.Exists(client => client.IsCompleted));
             await bank.PutAsync("later", "v");
             await cluster.Nodes[round % 3].Node.RestoreAsync(new MemoryStream(backup), Replace);
             Assert.Null(await bank.GetAsync("later"));
@@ -90,6 +91,7 @@ public sealed class RollbackTests
     [Theory]
     [InlineData("default")]
     [InlineData("shop")]
+    [Trait(Timing.Name, Timing.Real)]
     public async Task Watches_end_and_all_other_readers_go_on_with_the_restored_data(string name)
     {
         await using var cluster = await Cluster.StartAsync();
@@ -149,7 +151,7 @@ public sealed class RollbackTests
         var backup = await BackupAsync(cluster);
         await stream.ClearAsync();
         await stream.AppendAsync("first");
-        using var patience = new CancellationTokenSource(Patience);
+        using var patience = new TimeLimit(Patience);
         await using var events = stream.WatchAsync("0-0", patience.Token).GetAsyncEnumerator();
         await events.MoveNextAsync();
         // The reader has a watch of the key when it gets the second entry.
@@ -176,7 +178,7 @@ public sealed class RollbackTests
         await using var limiter = tenant.RateLimiter(
             "limit", new TokenBucketRateLimiterOptions { TokenLimit = 5, TokensPerPeriod = 1, ReplenishmentPeriod = TimeSpan.FromHours(1) });
         (await limiter.AcquireAsync()).Dispose();
-        await UntilAsync(async () => await tenant.GetAsync("{schedule:nightly}:planned") is not null);
+        await Wait.UntilAsync(async () => await tenant.GetAsync("{schedule:nightly}:planned") is not null);
 
         foreach (var key in new[] { "order", "cache:mine", "team/leader", "{schedule:7}:rooms", "data-protection:officer" })
         {

@@ -8,7 +8,7 @@ using RaftKv.Hosting.Node;
 using RaftKv.Redis;
 using RaftKv.Tests.Harness;
 using Xunit;
-using static RaftKv.Tests.Unit.Hosting.NodeWaits;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
@@ -18,8 +18,6 @@ namespace RaftKv.Tests.Unit.Hosting;
 public sealed class SearchingApplicationTests : IDisposable
 {
     private const string AnyPort = "127.0.0.1:0";
-
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
 
     private readonly string _home = Directory.CreateTempSubdirectory("raftkv-searching-").FullName;
     private readonly int _clusterPort = FreePorts.Take();
@@ -46,13 +44,13 @@ public sealed class SearchingApplicationTests : IDisposable
         await using var cluster = await StartClusterAsync();
         await TestCluster.PutAsync(cluster, "settings:Limit", "7");
         await PortOf(early).OpenAsync().WaitAsync(Patience);
-        await UntilAsync(() => LimitOf(early) == "7");
+        await Wait.UntilAsync(() => LimitOf(early) == "7");
 
         using var late = Build(AnyPort, settingsWait: Patience, name: "n3");
         await StartAsync(late);
         Assert.NotNull(PortOf(late).EndPoint);
         // An election can fail the first read.
-        await UntilAsync(() => LimitOf(late) == "7");
+        await Wait.UntilAsync(() => LimitOf(late) == "7");
     }
 
     [Fact]

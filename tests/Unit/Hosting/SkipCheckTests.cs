@@ -5,6 +5,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class SkipCheckTests
 {
     [Fact]
@@ -21,15 +22,15 @@ public sealed class SkipCheckTests
         await cluster[0].DefaultTenant.ExecuteAsync("allocate", ["k"]);
         var views = cluster.Nodes.Select(n => n!.Runtime.Views[1]).ToArray();
         cluster[2].Runtime.Shutdown.PrepareStop();
-        await NodeWaits.UntilAsync(() => views.All(v => v.Leader is 1 or 2));
+        await Wait.UntilAsync(() => views.All(v => v.Leader is 1 or 2));
         await Assert.ThrowsAnyAsync<RaftKvException>(() => cluster[0].DefaultTenant.ExecuteAsync("allocate", ["k"], "much").AsTask());
-        await NodeWaits.UntilAsync(() => views[0].HaltedAt is > 0 and var at && views[1].HaltedAt == at && views[2].AppliedIndex >= at);
+        await Wait.UntilAsync(() => views[0].HaltedAt is > 0 and var at && views[1].HaltedAt == at && views[2].AppliedIndex >= at);
 
         var index = views[0].HaltedAt;
         Assert.False(await cluster[0].SkipEntryAsync(1, index));
         Assert.False(await cluster[2].SkipEntryAsync(1, index));
         await cluster.StopAsync(2);
-        await NodeWaits.UntilAsync(() => !cluster[0].Runtime.IsConnected(3));
+        await Wait.UntilAsync(() => !cluster[0].Runtime.IsConnected(3));
         Assert.True(await cluster[0].SkipEntryAsync(1, index));
     }
 }

@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Strings;
@@ -11,6 +12,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Requests of a node whose routes of a tenant are outdated.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class StaleRouteTests
 {
     [Fact]
@@ -38,8 +40,7 @@ public sealed class StaleRouteTests
         var before = (await node.Tenants.ReadLocalRecordAsync("orders", default))!;
         var keys = PrivateRouter(node, "orders", before);
         await node.Tenants.AlterAsync("orders", s => s with { Partitions = 2 });
-        while ((await node.Tenants.DescribeAsync("orders")).Groups.Count < 2)
-            await Task.Yield();
+        await Wait.UntilAsync(async () => (await node.Tenants.DescribeAsync("orders")).Groups.Count >= 2);
         // These routes are older than the division.
         var apart = new AwaitedOperation(OperationKind.Write, node);
         string[] names = [.. Enumerable.Range(0, 16).Select(i => $"k{i}")];
@@ -101,7 +102,7 @@ public sealed class StaleRouteTests
     /// <summary>Returns a router that does not follow the node's catalogue.</summary>
     private static IKeyRouter PrivateRouter(RaftKvNode node, string name, TenantRecord? record = null)
     {
-        var routers = new TenantRouters(node.Executor, TimeProvider.System);
+        var routers = new TenantRouters(node.Executor, Ambient.Time);
         return record is null ? routers.Of(name) : routers.Admit(name, record, revision: 1);
     }
 

@@ -5,16 +5,16 @@ using RaftKv.Engine.Store;
 using RaftKv.Hosting;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>A replica whose state differs from the other replicas, in a running cluster.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class StateComparisonTests
 {
     private const uint Group = 1;
-
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
     [Theory]
     [InlineData(true)]
@@ -24,7 +24,7 @@ public sealed class StateComparisonTests
         await using var cluster = new TestCluster(3);
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("n", "1");
-        Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => n!.Runtime.Views[(int)Group].FeatureLevel == FeatureLevel.Current), Patience));
+        await Wait.UntilAsync(() => cluster.Nodes.All(n => n!.Runtime.Views[(int)Group].FeatureLevel == FeatureLevel.Current));
         var leader = cluster[cluster.IndexOf(await cluster[0].AwaitLeaderAsync())];
         var wrong = isLeader ? leader : cluster.Nodes.First(n => n != leader)!;
         await wrong.AwaitAppliedAsync("n");
@@ -33,7 +33,7 @@ public sealed class StateComparisonTests
         foreach (var node in cluster.Nodes)
             await node!.DefaultTenant.IncrementAsync("n", 1);
 
-        Assert.True(SpinWait.SpinUntil(() => ReadAsync(wrong).GetAwaiter().GetResult() == "4", Patience), "the wrong state was not replaced");
+        await Wait.UntilAsync(async () => await ReadAsync(wrong) == "4", "the wrong state was not replaced");
         Assert.Equal("4", (await wrong.DefaultTenant.GetAsync("n"))?.Text);
         Assert.All(cluster.Nodes, n => Assert.Equal(0UL, n!.Describe().Groups.Single(g => g.Id == Group).HaltedAt));
         await wrong.DefaultTenant.PutAsync("after", "1");

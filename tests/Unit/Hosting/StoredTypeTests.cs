@@ -13,6 +13,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Warnings for types that lose data as JSON.</summary>
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed partial class StoredTypeTests
 {
     private readonly Warnings _log = new();

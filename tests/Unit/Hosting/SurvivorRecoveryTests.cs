@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
@@ -9,15 +10,15 @@ using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>A cluster that has lost its majority for good is continued by one node.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class SurvivorRecoveryTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-
     [Fact]
     public async Task The_survivor_of_three_serves_all_data_and_accepts_new_members_but_no_former_ones()
     {
@@ -34,7 +35,7 @@ public sealed class SurvivorRecoveryTests
             await cluster.StopAsync(i);
 
         var recovery = SurvivorRecovery.Open(cluster.DirectoryOf(0));
-        var date = (ulong)DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() * 1_000;
+        var date = (ulong)Ambient.Time.GetUtcNow().ToUnixTimeMilliseconds() * 1_000;
         Assert.Equal(["n2", "n3"], recovery.Inspect().Others);
         Assert.Empty(await recovery.RunAsync(default).WaitAsync(Patience));
         Assert.Empty(recovery.Inspect().Others);
@@ -73,7 +74,7 @@ public sealed class SurvivorRecoveryTests
         await using var cluster = new TestCluster(1, o => o.RequestTimeout = Patience);
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("k", "old");
-        await NodeWaits.UntilAsync(() => cluster[0].Runtime.Meta.FeatureLevel == FeatureLevel.Current);
+        await Wait.UntilAsync(() => cluster[0].Runtime.Meta.FeatureLevel == FeatureLevel.Current);
         await cluster.StopAsync(0);
         for (var i = 0; i < 2; i++)
             await SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(default).WaitAsync(Patience);

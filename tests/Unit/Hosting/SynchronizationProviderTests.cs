@@ -7,6 +7,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Locks through the interfaces of DistributedLock.Core.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class SynchronizationProviderTests
 {
     [ApiFact]

@@ -94,7 +94,7 @@ public sealed class SynchronousCallTests : IDisposable
             if (write == 2)
             {
                 second.Start();
-                SpinWait.SpinUntil(() => Volatile.Read(ref count) == 3 && second.ThreadState == ThreadState.WaitSleepJoin);
+                Wait.Until(() => Volatile.Read(ref count) == 3 && second.ThreadState == ThreadState.WaitSleepJoin);
             }
 
             return null;

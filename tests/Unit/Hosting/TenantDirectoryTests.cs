@@ -15,6 +15,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Tenants, with one group in memory that plays the role of all groups, or with <see cref="SeparateGroups"/>.</summary>
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class TenantDirectoryTests : IDisposable
 {
     private static readonly HashRing Ring = new([new(1), new(2), new(3)], virtualNodes: 16);
@@ -638,8 +639,7 @@ public sealed class TenantDirectoryTests : IDisposable
     private static async Task<Task> StartMoveAsync(TenantDirectory node, uint to)
     {
         var moved = node.MoveAsync("orders", 0, to);
-        while ((await node.Parts.Moves.ReadMovesLocallyAsync(default)).All(m => m.To != to))
-            await Task.Yield();
+        await Wait.UntilAsync(async () => !(await node.Parts.Moves.ReadMovesLocallyAsync(default)).All(m => m.To != to));
         return moved;
     }
 

@@ -6,6 +6,7 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 #pragma warning disable CA2012 // these tests misuse tasks on purpose
 
@@ -16,7 +17,6 @@ namespace RaftKv.Tests.Unit.Hosting;
 public sealed class TenantMisuseTests : IDisposable
 {
     // A result that went to the wrong caller would never arrive.
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
 
     private readonly FakeExecutor _executor = new();
     private readonly Tenant _tenant;
@@ -182,8 +182,7 @@ public sealed class TenantMisuseTests : IDisposable
         {
             var put = _tenant.IncrementAsync("k" + i, 7);
             var took = 0;
-            while (!put.IsCompleted)
-                await Task.Yield();
+            await Wait.UntilAsync(() => put.IsCompleted);
             var start = new Barrier(3);
             await Task.WhenAll(Enumerable.Range(0, 3).Select(_ => Task.Run(() =>
             {

@@ -1,6 +1,7 @@
 using System.Globalization;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting;
@@ -13,6 +14,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Transactions of a tenant whose keys are in several partitions and groups.</summary>
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class TenantTransactionTests : IDisposable
 {
     private static readonly HashRing Ring = new([new(1), new(2), new(3)], virtualNodes: 16);
@@ -74,7 +76,8 @@ public sealed class TenantTransactionTests : IDisposable
         await tenant.PutAsync("on call: bob", "yes");
         using var bothHaveRead = new Barrier(2);
         await Task.WhenAll(LeaveAsync("ada", "bob"), LeaveAsync("bob", "ada"));
-        Assert.Single(new[] { "ada", "bob" }, name => tenant.GetAsync($"on call: {name}").AsTask().GetAwaiter().GetResult()?.Text == "yes");
+        Assert.Single(
+            new[] { "ada", "bob" }, name => tenant.GetAsync($"on call: {name}").AsTask().ForBlocking().GetAwaiter().GetResult()?.Text == "yes");
 
         Task LeaveAsync(string me, string other) => Task.Run(async () =>
         {
@@ -294,7 +297,7 @@ public sealed class TenantTransactionTests : IDisposable
             if (isOurs || ++operations != 2)
                 return null;
             isOurs = true;
-            Assert.True(tenant.PutAsync("stock", "1").AsTask().GetAwaiter().GetResult().Written);
+            Assert.True(tenant.PutAsync("stock", "1").AsTask().ForBlocking().GetAwaiter().GetResult().Written);
             isOurs = false;
             return null;
         };

@@ -1,5 +1,6 @@
 using System.Text;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
@@ -8,7 +9,7 @@ using RaftKv.Tests.Harness;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
-/// <summary>A real cluster inside the test process: real files, real sockets on the loopback address.</summary>
+/// <summary>A cluster inside the test process with real files. Outside of a simulation, it has sockets on the loopback address.</summary>
 internal sealed class TestCluster : IAsyncDisposable
 {
     private readonly string _directory;
@@ -40,19 +41,28 @@ internal sealed class TestCluster : IAsyncDisposable
         var options = new RaftKvOptions
         {
             NodeName = _members[i].Name, DataDirectory = DirectoryOf(i), Members = _members, Groups = 2,
-            StoreMemoryBytes = 128 << 20, LogSegmentBytes = 4 << 20, RequestTimeout = TimeSpan.FromSeconds(30),
-            ClientAddress = ClientRun.Current is null ? null : "127.0.0.1:0",
+            StoreMemoryBytes = 128 << 20, LogSegmentBytes = 4 << 20, HasOwnMemory = true,
+            ClientAddress = ClientRun.Current is null || Ambient.Simulator is not null ? null : "127.0.0.1:0",
             // A node that stops closes its sockets. Silence only means a busy machine, and must end no connection.
             AdjustTransport = static transport =>
                 transport with { KeepAliveInterval = TimeSpan.FromSeconds(10), PeerTimeout = TimeSpan.FromMinutes(1) },
         };
+        PatientCluster.Lengthen(options, _members.Length);
         _configure?.Invoke(options);
         return options;
     }
 
     public async Task<RaftKvNode> StartAsync(int i) => Nodes[i] = await RaftKvNode.StartAsync(OptionsOf(i));
 
+    /// <summary>Starts all nodes, and waits until the cluster has settled.</summary>
     public async Task StartAllAsync()
+    {
+        await StartUnsettledAsync();
+        await Wait.UntilAsync(() => RaftKv.Testing.Settling.IsSettled(Nodes!));
+    }
+
+    /// <summary>Starts all nodes, for a test of the start itself.</summary>
+    public async Task StartUnsettledAsync()
     {
         for (var i = 0; i < Nodes.Length; i++)
             await StartAsync(i);

@@ -8,6 +8,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Batches whose keys are in several partitions and groups, on real nodes.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class TransactionTests
 {
     private const int Accounts = 6, Transfers = 40;

@@ -1,5 +1,6 @@
 using System.Globalization;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
@@ -11,6 +12,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Watches, on real nodes.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class WatchTests
 {
     [ApiFact]
@@ -73,8 +75,7 @@ public sealed class WatchTests
         var divided = Task.Run(async () =>
         {
             await node.Api().Tenants.AlterAsync("orders", s => s with { Partitions = 4 });
-            while ((await node.Api().Tenants.DescribeAsync("orders")).Groups.Count < 4)
-                await Task.Yield();
+            await Wait.UntilAsync(async () => (await node.Api().Tenants.DescribeAsync("orders")).Groups.Count >= 4);
             await stop.CancelAsync();
             await Task.WhenAll(writers);
             await tenant.PutAsync("key-end", "0");
@@ -111,7 +112,7 @@ public sealed class WatchTests
         var node = await cluster.StartAsync(0);
         var tenant = node.Api().Tenant;
         // The catalogue's first change takes a part of the history's memory, and would move the beginning once more.
-        await NodeWaits.UntilAsync(() => node.Runtime.Groups.ReplicationFactor != 0);
+        await Wait.UntilAsync(() => node.Runtime.Groups.ReplicationFactor != 0);
         var position = await PositionAsync(tenant);
         await using var slow = tenant.WatchAsync("k").GetAsyncEnumerator();
         Assert.True(await slow.MoveNextAsync());
@@ -158,7 +159,7 @@ public sealed class WatchTests
         var node = await cluster.StartAsync(0);
         var routes = new LateRoutes();
         var position = PositionAsync(new Tenant(node.Executor, routes, CommandLimits.Default, TimeSpan.FromSeconds(30)));
-        var publish = await routes.Asked.WaitAsync(TimeSpan.FromSeconds(30));
+        var publish = await routes.Asked.WaitAsync(TimeSpan.FromSeconds(30), Ambient.Time);
         Assert.False(position.IsCompleted);
         publish();
         var from = await position;

@@ -8,6 +8,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Exceptions for values that do not fit an operation or a limit.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class WrongValueTests
 {
     [ApiTheory]

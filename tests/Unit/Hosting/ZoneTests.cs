@@ -8,6 +8,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Real nodes record their zones, and their replicas follow.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public class ZoneTests
 {
     [Fact]
@@ -16,10 +17,10 @@ public class ZoneTests
         await using var cluster = new TestCluster(3, o => o.Zone = o.NodeName == "n1" ? "a" : "b");
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("k", "1");
-        await NodeWaits.UntilAsync(() => cluster[0].Describe().Zones is [{ Name: "a", SurvivesLoss: true }, { DependentGroups: [0, 1, 2] }]);
+        await Wait.UntilAsync(() => cluster[0].Describe().Zones is [{ Name: "a", SurvivesLoss: true }, { DependentGroups: [0, 1, 2] }]);
         var joined = await cluster.JoinAsync("n4", o => o.Zone = "c");
         Assert.Equal("c", (await cluster[0].Members.Records.ReadGroupsAsync(default)).Layout.ZoneOf(4));
-        await NodeWaits.UntilAsync(() => joined.Describe().Zones?.Count(z => z.SurvivesLoss) == 3);
+        await Wait.UntilAsync(() => joined.Describe().Zones?.Count(z => z.SurvivesLoss) == 3);
         await cluster.StopAsync(1);
         await cluster.StopAsync(2);
         await joined.DefaultTenant.PutAsync("k", "2");
@@ -38,13 +39,13 @@ public class ZoneTests
         await cluster[0].AwaitPeersAsync();
         Assert.Null((await cluster[0].Members.Records.ReadGroupsAsync(default)).Zones);
         await cluster[0].Members.UpgradeAsync();
-        await NodeWaits.UntilAsync(() => cluster[0].Describe().Zones is [{ Name: "a", IsLeaderZone: false }, { Name: "c" }]);
+        await Wait.UntilAsync(() => cluster[0].Describe().Zones is [{ Name: "a", IsLeaderZone: false }, { Name: "c" }]);
         await joined.StopAsync();
         await cluster[0].Members.RemoveAsync("n2");
         await RestartAsync("b");
-        await NodeWaits.UntilAsync(() => cluster[0].Describe().Zones is [{ Name: "b", IsLeaderZone: true }]);
+        await Wait.UntilAsync(() => cluster[0].Describe().Zones is [{ Name: "b", IsLeaderZone: true }]);
         await RestartAsync("");
-        await NodeWaits.UntilAsync(() => cluster[0].Runtime.Groups.Zones is null);
+        await Wait.UntilAsync(() => cluster[0].Runtime.Groups.Zones is null);
 
         async Task RestartAsync(string next)
         {
@@ -62,7 +63,7 @@ public class ZoneTests
         // A node that starts late counts as lost at first, so the first five voters need not be the final ones.
         await Task.WhenAll(cluster.Nodes.Select(n => n!.AwaitPeersAsync()));
         var all = await cluster[0].Members.PlacementAsync(default);
-        await NodeWaits.UntilAsync(() => cluster.Nodes.All(n => n!.Runtime.Meta.Configuration is { IsJoint: false, Voters.Count: 5 } meta
+        await Wait.UntilAsync(() => cluster.Nodes.All(n => n!.Runtime.Meta.Configuration is { IsJoint: false, Voters.Count: 5 } meta
             && ReplicaPlacement.NextChange(0, meta, all, PlacementKeeper.MetaVoters, highestNumber: 6) is []));
         await NodeWaits.AwaitReplicasAsync(cluster.Nodes, 3);
         var runtime = cluster[0].Runtime;
@@ -71,7 +72,7 @@ public class ZoneTests
             .ToLookup(runtime.Groups.Groups[0].IsOn);
         await Task.WhenAll(nodes[false].Take(2).Append(nodes[true].First()).Select(n => cluster.StopAsync((int)n - 1)));
         var spare = nodes[false].Last();
-        await NodeWaits.UntilAsync(() => cluster[(int)spare - 1].Runtime.Groups.Groups is [{ Former.Count: 0 } group] && group.IsOn(spare));
+        await Wait.UntilAsync(() => cluster[(int)spare - 1].Runtime.Groups.Groups is [{ Former.Count: 0 } group] && group.IsOn(spare));
     }
 
     [Fact]

@@ -7,6 +7,7 @@ namespace RaftKv.Tests.Unit.Indexes;
 
 /// <summary>Indexes that are added, interrupted, dropped and restored.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public class IndexBuildTests
 {
     [Theory]

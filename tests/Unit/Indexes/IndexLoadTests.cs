@@ -7,6 +7,7 @@ namespace RaftKv.Tests.Unit.Indexes;
 
 /// <summary>Indexes under concurrent writes.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public class IndexLoadTests
 {
     [Theory]

@@ -4,6 +4,7 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Indexes;
 using RaftKv.Testing;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Indexes;
 
@@ -52,8 +53,6 @@ internal sealed partial class PersonJson : JsonSerializerContext;
 internal sealed class IndexedTenant(TestCluster cluster, Tenant tenant, Tenant remote) : IAsyncDisposable
 {
     public const string Name = "acme";
-
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
 
     public TestCluster Cluster => cluster;
 

@@ -7,6 +7,7 @@ namespace RaftKv.Tests.Unit.Indexes;
 
 /// <summary>Reads and writes of records with ready indexes.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public class RecordSetTests
 {
     [Theory]

@@ -7,6 +7,7 @@ namespace RaftKv.Tests.Unit.Indexes;
 
 /// <summary>Pages that skip entries without a record.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public class StaleEntryTests
 {
     [Theory]

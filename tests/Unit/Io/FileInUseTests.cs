@@ -4,6 +4,7 @@ using RaftKv.Engine.Io;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Faster;
 using RaftKv.Engine.Wal.Log;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Unit.Store;
 using RaftKv.Tests.Unit.Wal;
@@ -166,7 +167,7 @@ public class FileInUseTests : WalFixture
             }
 
             Assert.True(store.TryBeginCheckpoint());
-            SpinWait.SpinUntil(() => store.PollCheckpoint() is not null);
+            Wait.Until(() => store.PollCheckpoint() is not null);
         }
     }
 }

@@ -13,13 +13,13 @@ using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
-using static RaftKv.Tests.Unit.Hosting.NodeWaits;
 using HealthCheckTests = RaftKv.Tests.Unit.Hosting.HealthCheckTests;
 
 namespace RaftKv.Tests.Unit.Jobs;
 
 /// <summary>An application with all background services, while the state of their tenant changes.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class BackgroundServiceTests : IAsyncLifetime
 {
     private readonly ConcurrentQueue<int> _attempts = new();
@@ -62,7 +62,7 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
         await _host.StartAsync();
         await Cache.GetOrCreateAsync("page", _ => ValueTask.FromResult("outdated"));
         using var limiter = _shop.RateLimiter("rate", new() { TokenLimit = 99, TokensPerPeriod = 1, ReplenishmentPeriod = TimeSpan.FromDays(1) });
-        await UntilAsync(async () => Color == "red" && await _shop.GetAsync("cache:page") is not null && await Orders.CountAsync() == 0);
+        await Wait.UntilAsync(async () => Color == "red" && await _shop.GetAsync("cache:page") is not null && await Orders.CountAsync() == 0);
         await AwaitRunAsync();
         var held = await _shop.Queue("held", new QueueOptions { LeaseTime = TimeSpan.FromDays(1) }).DequeueAsync();
 
@@ -85,9 +85,9 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
             await Node.RestoreAsync(backup, new RestoreOptions { Tenants = [tenant], Replace = step == "replace" });
         }
 
-        await UntilAsync(async () => Color == "blue" && await _shop.Hash("labels").CountAsync() == 1);
-        await UntilAsync(async () => await Cache.GetOrCreateAsync("page", _ => ValueTask.FromResult("new")) == "new");
-        await UntilAsync(async () => (await limiter.AcquireAsync()).IsAcquired && await _shop.GetAsync("rate") is not null);
+        await Wait.UntilAsync(async () => Color == "blue" && await _shop.Hash("labels").CountAsync() == 1);
+        await Wait.UntilAsync(async () => await Cache.GetOrCreateAsync("page", _ => ValueTask.FromResult("new")) == "new");
+        await Wait.UntilAsync(async () => (await limiter.AcquireAsync()).IsAcquired && await _shop.GetAsync("rate") is not null);
         await AwaitRunAsync();
         Assert.Equal((false, 1), (await held.CompleteAsync(), await _shop.Queue("held").CountAsync()));
     }
@@ -134,7 +134,7 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
         Assert.Equal(HealthStatus.Degraded, (await health.CheckHealthAsync()).Status);
         await _shop.DeleteAsync("{orders}:due");
         await FillAsync();
-        await UntilAsync(async () => await _shop.Hash("labels").CountAsync() == 1);
+        await Wait.UntilAsync(async () => await _shop.Hash("labels").CountAsync() == 1);
         await _cluster.Clock.AdvanceAsync(TimeSpan.FromMinutes(2));
         Assert.DoesNotContain("{orders}", (await HealthCheckTests.CheckAsync(_cluster.Nodes[0])).Reason, StringComparison.Ordinal);
         await AdvanceUntilAsync(async () => (await health.CheckHealthAsync()).Status == HealthStatus.Healthy);
@@ -163,7 +163,7 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
         await Orders.EnqueueAsync("ada");
     }
 
-    private Task AwaitProblemsAsync(params string[] services) => UntilAsync(async () =>
+    private Task AwaitProblemsAsync(params string[] services) => Wait.UntilAsync(async () =>
         await HealthCheckTests.CheckAsync(_cluster.Nodes[0]) is (HealthStatus.Healthy, { } reason)
         && services.All(service => reason.Contains($"; {service} of tenant ", StringComparison.Ordinal)
             || (reason.EndsWith("wait in all", StringComparison.Ordinal)
@@ -175,7 +175,7 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
         return AdvanceUntilAsync(() => Task.FromResult(Volatile.Read(ref _runs) > before));
     }
 
-    private Task AdvanceUntilAsync(Func<Task<bool>> condition) => UntilAsync(async () =>
+    private Task AdvanceUntilAsync(Func<Task<bool>> condition) => Wait.UntilAsync(async () =>
     {
         await _cluster.Clock.AdvanceAsync(TimeSpan.FromSeconds(10));
         return await condition();

@@ -1,6 +1,7 @@
 using System.Threading.Channels;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Jobs;
@@ -11,11 +12,12 @@ namespace RaftKv.Tests.Unit.Jobs;
 
 /// <summary>The host has one worker of each kind, and each of their queues has two messages.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class GracefulStopTests
 {
     private static readonly string[] Queues = ["pool", "other pool", "service", "singleton", "schedule:job"];
 
-    private readonly Channel<CancellationToken> _begun = Channel.CreateUnbounded<CancellationToken>();
+    private readonly Channel<CancellationToken> _begun = Ambient.CreateChannel<CancellationToken>();
     private readonly TaskCompletionSource _finish = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     [ApiFact]
@@ -56,7 +58,7 @@ public sealed class GracefulStopTests
         var tenant = hosts.Cluster.Tenant;
         var host = await StartAsync(
             hosts, TimeSpan.FromSeconds(1),
-            _ => hosts.UntilAsync(async () => await tenant.Queue("pool").CountAsync(hosts.Patience) == 0
+            _ => Wait.UntilAsync(async () => await tenant.Queue("pool").CountAsync(hosts.Patience) == 0
                 && await tenant.Queue("service").CountAsync(hosts.Patience) == 0));
         var stopping = host.StopAsync(hosts.Patience);
         _finish.SetResult();

@@ -2,6 +2,7 @@ using System.Threading.Channels;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using RaftKv.Engine;
 using RaftKv.Testing;
 
 namespace RaftKv.Tests.Unit.Jobs;
@@ -9,8 +10,8 @@ namespace RaftKv.Tests.Unit.Jobs;
 /// <summary>A test cluster with the instances of an application, and the warnings that they log.</summary>
 internal sealed class JobHosts(TestCluster cluster) : IAsyncDisposable, ILoggerProvider, ILogger
 {
-    private readonly CancellationTokenSource _patience = new(TimeSpan.FromMinutes(3));
-    private readonly Channel<(int Id, Exception? Exception)> _warnings = Channel.CreateUnbounded<(int, Exception?)>();
+    private readonly TimeLimit _patience = new(TimeSpan.FromMinutes(3));
+    private readonly Channel<(int Id, Exception? Exception)> _warnings = Ambient.CreateChannel<(int, Exception?)>();
     private readonly List<IHost> _hosts = [];
 
     public TestCluster Cluster => cluster;
@@ -38,15 +39,6 @@ internal sealed class JobHosts(TestCluster cluster) : IAsyncDisposable, ILoggerP
 
     /// <summary>Waits for a warning, and returns its exception. Skips other warnings.</summary>
     public async Task<Exception?> WarningAsync(int id) => (await _warnings.Reader.ReadAllAsync(Patience).FirstAsync(w => w.Id == id)).Exception;
-
-    public async Task UntilAsync(Func<Task<bool>> condition)
-    {
-        while (!await condition())
-        {
-            Patience.ThrowIfCancellationRequested();
-            await Task.Yield();
-        }
-    }
 
     public async ValueTask DisposeAsync()
     {

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Threading.Channels;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Collections;
@@ -14,6 +15,7 @@ namespace RaftKv.Tests.Unit.Jobs;
 
 /// <summary>Times are those of March 2100 in UTC, as day and time. Each test begins on the first at 12:10.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class ScheduleTests
 {
     private const string Key = "{schedule:job}:planned", Nightly = "30 2 * * *";
@@ -21,7 +23,7 @@ public sealed class ScheduleTests
     private static readonly SingletonOptions Options = new() { LockTime = TimeSpan.FromDays(1) };
     private static readonly QueueOptions Retries = new() { LeaseTime = TimeSpan.FromDays(1), MaxAttempts = 2, RetryDelay = TimeSpan.Zero };
 
-    private readonly Channel<string> _runs = Channel.CreateUnbounded<string>();
+    private readonly Channel<string> _runs = Ambient.CreateChannel<string>();
 
     [ApiFact]
     public async Task Each_occurrence_runs_once_and_missed_ones_are_made_up_by_one_run()
@@ -60,7 +62,7 @@ public sealed class ScheduleTests
     public async Task One_run_waits_behind_a_long_one()
     {
         await using var hosts = await CreateAsync();
-        var (begun, end) = (Channel.CreateUnbounded<ScheduledRun>(), new TaskCompletionSource());
+        var (begun, end) = (Ambient.CreateChannel<ScheduledRun>(), new TaskCompletionSource());
         for (var i = 0; i < 2; i++)
             await StartAsync(hosts, "0 * * * *", run => Task.WhenAll(begun.Writer.WriteAsync(run).AsTask(), end.Task));
         await AwaitPlannedAsync(hosts, "01T12:");
@@ -91,7 +93,7 @@ public sealed class ScheduleTests
             return attempts.Count <= 2 ? throw new IOException() : Task.CompletedTask;
         });
         await AdvanceToAsync(hosts, "02T03:00");
-        await hosts.UntilAsync(async () => await queue.DeadLetters.CountAsync() == 1);
+        await Wait.UntilAsync(async () => await queue.DeadLetters.CountAsync() == 1);
         await AdvanceToAsync(hosts, "03T03:00");
         await AssertRunAsync(hosts, "03T02:30");
         await queue.RetryDeadLettersAsync();
@@ -191,14 +193,14 @@ public sealed class ScheduleTests
         await AdvanceToAsync(hosts, "01T12:10");
         // Until a node has reported the time, a client has the machine's date. A schedule that starts then could run for the past.
         var client = hosts.Cluster.Api().Tenant.Client;
-        await Hosting.NodeWaits.UntilAsync(() => DateTimeOffset.FromUnixTimeMilliseconds(client.WallNow).Year == 2100);
+        await Wait.UntilAsync(() => DateTimeOffset.FromUnixTimeMilliseconds(client.WallNow).Year == 2100);
         return hosts;
     }
 
     private static Task AdvanceToAsync(JobHosts hosts, string time) => hosts.Cluster.Clock.AdvanceAsync(
         DateTimeOffset.Parse($"2100-03-{time}Z", CultureInfo.InvariantCulture) - hosts.Cluster.Clock.GetUtcNow());
 
-    private static Task AwaitPlannedAsync(JobHosts hosts, string time, int year = 2100) => hosts.UntilAsync(
+    private static Task AwaitPlannedAsync(JobHosts hosts, string time, int year = 2100) => Wait.UntilAsync(
         async () => (await hosts.Cluster.Api().Tenant.GetAsync(Key))?.Text.StartsWith($"{year}-03-{time}", StringComparison.Ordinal) == true);
 
     /// <summary>Waits until the plan has reached a time, and checks that it has brought no further run.</summary>

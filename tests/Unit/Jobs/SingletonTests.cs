@@ -1,6 +1,7 @@
 using System.Threading.Channels;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Jobs;
 using RaftKv.Hosting.Locks;
@@ -10,11 +11,12 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Jobs;
 
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class SingletonTests
 {
     private static readonly SingletonOptions Options = new() { LockTime = TimeSpan.FromHours(1) };
 
-    private readonly Channel<Probe> _started = Channel.CreateUnbounded<Probe>();
+    private readonly Channel<Probe> _started = Ambient.CreateChannel<Probe>();
 
     [ApiFact]
     public async Task A_stop_hands_over_after_the_service_has_ended()
@@ -120,7 +122,7 @@ public sealed class SingletonTests
     public async Task A_start_that_throws_is_repeated_after_growing_pauses()
     {
         await using var hosts = await JobHosts.CreateAsync();
-        var starts = Channel.CreateUnbounded<long>();
+        var starts = Ambient.CreateChannel<long>();
         var clock = hosts.Cluster.Clock;
         await StartAsync(hosts, "a", _ =>
         {
@@ -128,7 +130,7 @@ public sealed class SingletonTests
             throw new IOException();
         });
         Assert.IsType<IOException>(await hosts.WarningAsync(45));
-        await hosts.UntilAsync(async () =>
+        await Wait.UntilAsync(async () =>
         {
             await clock.AdvanceAsync(TimeSpan.FromSeconds(0.5));
             return starts.Reader.Count >= 3;
@@ -201,7 +203,7 @@ public sealed class SingletonTests
     }
 
     /// <summary>The steps are shorter than the lock time, so a lock that is held stays.</summary>
-    private static Task AdvanceUntilAsync(JobHosts hosts, Task done) => hosts.UntilAsync(async () =>
+    private static Task AdvanceUntilAsync(JobHosts hosts, Task done) => Wait.UntilAsync(async () =>
     {
         await hosts.Cluster.Clock.AdvanceAsync(Options.LockTime / 2);
         return done.IsCompletedSuccessfully;

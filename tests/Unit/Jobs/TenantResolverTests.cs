@@ -5,13 +5,13 @@ using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
-using static RaftKv.Tests.Unit.Hosting.NodeWaits;
 using static RaftKv.Tests.Unit.Hosting.TypedValueTests;
 
 namespace RaftKv.Tests.Unit.Jobs;
 
 /// <summary>The tenant of a request or a message, by injection.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class TenantResolverTests : IAsyncLifetime
 {
     private TestCluster _cluster = null!;
@@ -45,7 +45,7 @@ public sealed class TenantResolverTests : IAsyncLifetime
         await a.Queue("users").EnqueueAsync("no JSON");
         foreach (var current in new[] { Resolve("a"), Resolve("b") })
             await current.Tenant.Queue("users", Json.Default.User).EnqueueAsync(new User(current.Name, 1));
-        await UntilAsync(async () => (await a.GetAsync("name"))?.Text == "a" && (await b.GetAsync("name"))?.Text == "b");
+        await Wait.UntilAsync(async () => (await a.GetAsync("name"))?.Text == "a" && (await b.GetAsync("name"))?.Text == "b");
         Assert.Same(_cluster.Api().Tenant, _host.Services.GetRequiredService<Tenant>());
     }
 
@@ -55,7 +55,7 @@ public sealed class TenantResolverTests : IAsyncLifetime
         await Tenants.CreateAsync("a");
         var (used, unused) = (Resolve("a").Tenant, Resolve("a").Tenant);
         await used.PutAsync("key", "old");
-        await UntilAsync(() => !unused.Client.Keys.FollowsName);
+        await Wait.UntilAsync(() => !unused.Client.Keys.FollowsName);
         await Tenants.DropAsync("a");
         await Tenants.CreateAsync("a");
         Assert.Null(await Resolve("a").Tenant.GetAsync("key"));

@@ -1,4 +1,5 @@
 using RaftKv.Hosting.Ports;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Http;
 using RaftKv.Tests.Unit.Transport;
 using Xunit;
@@ -18,7 +19,7 @@ public sealed class PeriodicCheckTests
         while (!check.Second.Task.IsCompleted && !check.ExecuteTask!.IsCompleted)
         {
             clock.Tick();
-            await Task.Yield();
+            await Wait.PauseAsync();
         }
 
         await check.StopAsync(default);

@@ -15,22 +15,23 @@ using Xunit;
 
 namespace RaftKv.Tests.Unit.Ports;
 
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class TokenConfirmationTests
 {
     [Fact]
     [Trait(Tier.Name, Tier.Gate)]
     public async Task Without_a_leader_a_client_signs_in_and_reads_tenures_but_no_stale_keys()
     {
-        await using var cluster = await RaftKv.Testing.TestCluster.StartAsync(3, o => o.RequestTimeout = RawClient.Patience);
+        await using var cluster = await RaftKv.Testing.TestCluster.StartAsync(3, o => o.RequestTimeout = Wait.Patience);
         var node = cluster.Nodes[0].Node;
-        using (var administrator = cluster.CreateClient(o => o.RequestTimeout = RawClient.Patience))
+        using (var administrator = cluster.CreateClient(o => o.RequestTimeout = Wait.Patience))
             await administrator.Tenant.PutAsync("k", "v");
         var token = await node.Tenants.CreateTokenAsync("default");
         await RuleCluster.RepeatAsync(
             async () => (await node.Tenants.Parts.Tokens.FindTokenAsync(token, "default", isLocal: true, default))?.Tenant ?? "", until: "default");
         await node.AwaitAppliedAsync("k");
         cluster.Nodes[0].CutOff();
-        await NodeWaits.UntilAsync(() => !node.Runtime.IsLeaderReachable(NodeConfiguration.MetaGroup));
+        await Wait.UntilAsync(() => !node.Runtime.IsLeaderReachable(NodeConfiguration.MetaGroup));
 
         using var client = await RawClient.ConnectAsync(node, "default", token);
         var get = RawClient.Encode(into => GetCommand.Encode(into, "k"u8));
@@ -46,14 +47,14 @@ public sealed class TokenConfirmationTests
     [Trait(Tier.Name, Tier.Gate)]
     public async Task A_sign_in_waits_for_a_reachable_leader_that_knows_of_a_revocation()
     {
-        await using var cluster = await RaftKv.Testing.TestCluster.StartAsync(1, o => o.RequestTimeout = RawClient.Patience);
-        using (var administrator = cluster.CreateClient(o => o.RequestTimeout = RawClient.Patience))
+        await using var cluster = await RaftKv.Testing.TestCluster.StartAsync(1, o => o.RequestTimeout = Wait.Patience);
+        using (var administrator = cluster.CreateClient(o => o.RequestTimeout = Wait.Patience))
             await administrator.Tenant.PutAsync("k", "v");
         var token = await cluster.Nodes[0].Node.Tenants.CreateTokenAsync("default");
         var own = cluster.Nodes[0].Node.Running.Clients;
         using var leader = new FakeExecutor { Hold = true };
-        using var uses = new TokenUses(new TenantTokens(new(leader, RawClient.Patience), null!, null!, null));
-        var tenants = new TenantDirectory(new EndlessDelays(own.Runtime, leader.CompleteHeld), static () => null, own.Limits, RawClient.Patience);
+        using var uses = new TokenUses(new TenantTokens(new(leader, Wait.Patience), null!, null!, null));
+        var tenants = new TenantDirectory(new EndlessDelays(own.Runtime, leader.CompleteHeld), static () => null, own.Limits, Wait.Patience);
         using var port = new ClientPort(own.Runtime, tenants.Parts)
         {
             Identity = own.Identity, Limiters = own.Limiters, Tokens = own.Tokens, TokenUses = uses, Logins = own.Logins, Log = own.Log,
@@ -68,7 +69,7 @@ public sealed class TokenConfirmationTests
     public void A_confirmation_outlasts_an_election_and_a_new_connection_shares_it_without_extending_it(int electionMilliseconds, int seconds)
     {
         using var executor = new FakeExecutor();
-        var tokens = new TenantTokens(new(executor, RawClient.Patience), null!, null!, null);
+        var tokens = new TenantTokens(new(executor, Wait.Patience), null!, null!, null);
         using var uses = new TokenUses(tokens) { ElectionTimeout = TimeSpan.FromMilliseconds(electionMilliseconds) };
         using var first = Begin("a", isConfirmed: true);
         executor.Now += (seconds * 1_000_000_000L) - 1;

@@ -1,5 +1,5 @@
-using System.Diagnostics;
 using System.Threading.RateLimiting;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Tenants;
@@ -11,6 +11,7 @@ namespace RaftKv.Tests.Unit.RateLimits;
 
 /// <summary>Rate limiters on whole nodes. A call without an answer is refused here, but may have used up its permit.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class RateLimiterClusterTests
 {
     private static readonly TimeSpan Day = TimeSpan.FromDays(1);
@@ -71,10 +72,10 @@ public sealed class RateLimiterClusterTests
         await using var cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
         var tenant = await cluster.Api().Tenants.CreateAsync("shop", new TenantSettings { MaxOperationsPerSecond = 1 });
         using var limiter = tenant.RateLimiter("k", new() { TokenLimit = int.MaxValue, TokensPerPeriod = 1, ReplenishmentPeriod = Day });
-        var watch = Stopwatch.StartNew();
+        var began = Ambient.Time.GetTimestamp();
         while (true)
         {
-            Assert.True(watch.Elapsed < TimeSpan.FromMinutes(1), "The quota has refused no call.");
+            Assert.True(Ambient.Time.GetElapsedTime(began) < TimeSpan.FromMinutes(1), "The quota has refused no call.");
             var leases = await Task.WhenAll(Enumerable.Range(0, 10).Select(_ => limiter.AcquireAsync().AsTask()));
             var exceeded = leases.Where(l => l.TryGetMetadata(MetadataName.ReasonPhrase, out var reason)
                 && reason!.Contains("quota of 1 operations", StringComparison.Ordinal)).ToList();
@@ -89,11 +90,11 @@ public sealed class RateLimiterClusterTests
     {
         await using var cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = TimeSpan.FromMinutes(1));
         using var limiter = cluster.Api().Tenants.Open("mistyped").RateLimiter("k", Options, allowWhenUnavailable: false);
-        var watch = Stopwatch.StartNew();
+        var began = Ambient.Time.GetTimestamp();
         await Assert.ThrowsAsync<UnknownTenantException>(async () =>
         {
             // On a slow machine, a call can time out first.
-            while (watch.Elapsed < TimeSpan.FromMinutes(1))
+            while (Ambient.Time.GetElapsedTime(began) < TimeSpan.FromMinutes(1))
                 await limiter.AcquireAsync();
         });
     }
@@ -116,7 +117,7 @@ public sealed class RateLimiterClusterTests
                     // During an outage the limiter answers at once, so a read waits for the cluster.
                     await tenant.GetAsync("k");
             }
-        })).WaitAsync(TimeSpan.FromMinutes(2));
+        })).WaitAsync(TimeSpan.FromMinutes(2), Ambient.Time);
         Assert.InRange(granted, expected - unanswered, expected);
     }
 }

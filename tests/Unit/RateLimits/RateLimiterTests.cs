@@ -16,6 +16,7 @@ using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness.State;
 using RaftKv.Tests.Unit.Server.Http;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.RateLimits;
 
@@ -23,7 +24,6 @@ namespace RaftKv.Tests.Unit.RateLimits;
 public sealed class RateLimiterTests : IDisposable
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(10);
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
 
     private readonly OneGroup _group = new();
     private readonly Tenant _tenant;

@@ -8,12 +8,12 @@ using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
-using static RaftKv.Tests.Unit.Hosting.NodeWaits;
 
 namespace RaftKv.Tests.Unit.Remote;
 
 /// <summary>What only an application with a client can meet. Each <see cref="ApiFactAttribute"/> tests what it shares with a node.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class ClientApplicationTests : IAsyncLifetime
 {
     private readonly string _tokenFile = Path.GetTempFileName();
@@ -54,10 +54,10 @@ public sealed class ClientApplicationTests : IAsyncLifetime
             await Assert.ThrowsAsync<ClientAccessException>(() => shop.GetAsync("k").AsTask());
 
         await (hasNode ? File.WriteAllTextAsync(_tokenFile, TestDialler.AdministratorToken) : _cluster.Nodes[0].RestartAsync());
-        await UntilAsync(() => builder.Configuration["Color"] == "blue");
+        await Wait.UntilAsync(() => builder.Configuration["Color"] == "blue");
         await shop.PutAsync("k", "v");
-        await UntilAsync(async () => await _cluster.Tenant.Queue("work").CountAsync() == 0);
-        await UntilAsync(async () => (await health.CheckHealthAsync()).Status == HealthStatus.Healthy);
+        await Wait.UntilAsync(async () => await _cluster.Tenant.Queue("work").CountAsync() == 0);
+        await Wait.UntilAsync(async () => (await health.CheckHealthAsync()).Status == HealthStatus.Healthy);
         Assert.False(host.Services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping.IsCancellationRequested);
         await host.StopAsync();
     }
@@ -71,7 +71,7 @@ public sealed class ClientApplicationTests : IAsyncLifetime
         using var stop = new CancellationTokenSource();
         var calls = 0;
         var workers = queue.ProcessAsync((_, _) => ++calls == 1 ? ReplaceTokenAsync() : Task.CompletedTask, 1, stop.Token);
-        await UntilAsync(async () => await Tenants.Open("shop").Queue("work").CountAsync() == 0);
+        await Wait.UntilAsync(async () => await Tenants.Open("shop").Queue("work").CountAsync() == 0);
         await stop.CancelAsync();
         await workers;
         Assert.Equal((2, 0), (calls, await queue.DeadLetters.CountAsync()));
@@ -79,7 +79,7 @@ public sealed class ClientApplicationTests : IAsyncLifetime
         async Task ReplaceTokenAsync()
         {
             await Tenants.RevokeTokensAsync("shop");
-            await UntilAsync(() => !client.IsConnected);
+            await Wait.UntilAsync(() => !client.IsConnected);
             var denial = await Assert.ThrowsAsync<ClientAccessException>(() => client.Tenant.GetAsync("k").AsTask());
             await File.WriteAllTextAsync(_tokenFile, await Tenants.CreateTokenAsync("shop"));
             throw denial;
@@ -96,12 +96,13 @@ public sealed class ClientApplicationTests : IAsyncLifetime
         await foreach (var entry in client.Tenant.ScanAsync(""))
         {
             if (count++ == 0)
-                await UntilAsync(async () => await Record.ExceptionAsync(() => client.Tenant.GetAsync(entry.Key).AsTask()) is QuotaExceededException);
+                await Wait.UntilAsync(async () =>
+                    await Record.ExceptionAsync(() => client.Tenant.GetAsync(entry.Key).AsTask()) is QuotaExceededException);
         }
 
         Assert.Equal(120, count);
         var (claimsExemption, soon) = (client.Tenants.OpenWithoutQuota("shop", TimeSpan.Zero), TimeSpan.FromMilliseconds(100));
-        await UntilAsync(async () =>
+        await Wait.UntilAsync(async () =>
             await Record.ExceptionAsync(() => claimsExemption.GetAsync("k", new ReadOptions { Timeout = soon }).AsTask()) is QuotaExceededException);
     }
 
@@ -119,7 +120,7 @@ public sealed class ClientApplicationTests : IAsyncLifetime
         ];
         await client.Tenant.PutAsync("k", "v");
         client.Dispose();
-        await UntilAsync(() => waiting.All(call => call.IsFaulted));
+        await Wait.UntilAsync(() => waiting.All(call => call.IsFaulted));
         await held.DisposeAsync();
         foreach (var call in new Task[] { client.Tenant.GetAsync("k").AsTask(), client.Tenants.DescribeAsync("default") })
             Assert.Equal(nameof(RaftKvClient), (await Assert.ThrowsAsync<ObjectDisposedException>(() => call)).ObjectName);
@@ -130,7 +131,7 @@ public sealed class ClientApplicationTests : IAsyncLifetime
     {
         var client = _cluster.CreateClient();
         var limiter = await Task.Run(() => new WeakReference(client.Tenants.Open("unknown").Client.Limiter));
-        await UntilAsync(() =>
+        await Wait.UntilAsync(() =>
         {
             GC.Collect();
             return !limiter.IsAlive;

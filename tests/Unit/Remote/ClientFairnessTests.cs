@@ -10,6 +10,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Remote;
 
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class ClientFairnessTests : IAsyncLifetime
 {
     private static readonly TimeSpan Minute = TimeSpan.FromMinutes(1);

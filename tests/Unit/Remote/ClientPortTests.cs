@@ -3,6 +3,7 @@ using System.Diagnostics.Metrics;
 using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
@@ -30,11 +31,11 @@ using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.State;
 using Xunit;
 using static RaftKv.Tests.Harness.RawClient;
-using static RaftKv.Tests.Unit.Hosting.NodeWaits;
 
 namespace RaftKv.Tests.Unit.Remote;
 
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class ClientPortTests : IAsyncLifetime
 {
     private const int MaxKey = 100, MaxValue = 1 << 20;
@@ -48,7 +49,7 @@ public sealed class ClientPortTests : IAsyncLifetime
 
     public async Task InitializeAsync() => _cluster = await TestCluster.StartAsync(1, options =>
     {
-        options.RequestTimeout = Patience;
+        options.RequestTimeout = Wait.Patience;
         options.MaxKeyBytes = MaxKey;
         options.MaxValueBytes = MaxValue;
     });
@@ -215,7 +216,7 @@ public sealed class ClientPortTests : IAsyncLifetime
     {
         using var raw = await CreateTenantAsync("a");
         await Node.Tenants.RevokeTokensAsync("a");
-        await UntilAsync(() =>
+        await Wait.UntilAsync(() =>
         {
             raw.Skip(1, isHeard: true);
             return raw.Goodbye is not null;
@@ -239,7 +240,7 @@ public sealed class ClientPortTests : IAsyncLifetime
         clients.Add(new RawClient(Node));
         clients.ForEach(client => client.Skip(31, isHeard: false));
         await Task.WhenAll(clients.Select(client => client.Closed));
-        await UntilAsync(() => Port is { Clients: 0, Memory.Used: 0 });
+        await Wait.UntilAsync(() => Port is { Clients: 0, Memory.Used: 0 });
     }
 
     [Fact]
@@ -270,11 +271,11 @@ public sealed class ClientPortTests : IAsyncLifetime
         Assert.True(unread.TryGrow(2 * memory.Replies.Limit) && raw.Announce(MaxValue));
         Assert.Equal("a", memory.Input.ExemptTenant);
         var answer = raw.ReadAsync(Get("k"));
-        await UntilAsync(() => memory.Replies.IsContended);
+        await Wait.UntilAsync(() => memory.Replies.IsContended);
         Assert.Equal(0, memory.Input.Used);
         unread.Shrink(0);
         Assert.Equal(ResultStatus.Ok, (await answer).Result);
-        await UntilAsync(() => memory.Used == 0);
+        await Wait.UntilAsync(() => memory.Used == 0);
     }
 
     [Fact]
@@ -312,7 +313,7 @@ public sealed class ClientPortTests : IAsyncLifetime
         Assert.Equal("1", (await tenant.GetAsync("n"))?.Text);
         raw.Skip(31, isHeard: true);
         await raw.Closed;
-        await UntilAsync(() => Port is { Clients: 0, Memory.Used: 0 });
+        await Wait.UntilAsync(() => Port is { Clients: 0, Memory.Used: 0 });
     }
 
     [Fact]
@@ -333,7 +334,7 @@ public sealed class ClientPortTests : IAsyncLifetime
             await action((await queue.DeadLetters.PeekAsync().SingleAsync()).Id);
         }
 
-        using var patience = new CancellationTokenSource(Patience);
+        using var patience = new TimeLimit(Wait.Patience);
         List<string> done = [];
         while (done.Count < actions.Length)
         {
@@ -361,7 +362,7 @@ public sealed class ClientPortTests : IAsyncLifetime
         await raw.WriteAsync(Put("1", 1));
         await raw.WriteAsync(Put("2", 1));
         await raw.WriteAsync(Put("1", MaxValue + 1));
-        await UntilAsync(() => seen.Count >= 3);
+        await Wait.UntilAsync(() => seen.Count >= 3);
         Assert.Equal(["a Put", "a Put QuotaExceeded", "a Put Refused"], seen.Order());
     }
 
@@ -403,7 +404,7 @@ public sealed class ClientPortTests : IAsyncLifetime
 
     private async Task<RawClient> CreateTenantAsync(string name, TenantSettings? settings = null)
     {
-        await UntilAsync(() => Node.Runtime.FeatureLevel == FeatureLevel.Current);
+        await Wait.UntilAsync(() => Node.Runtime.FeatureLevel == FeatureLevel.Current);
         await Node.Tenants.CreateAsync(name, settings);
         _token = await Node.Tenants.CreateTokenAsync(name);
         return await ConnectAsync(Node, name, _token);

@@ -5,12 +5,12 @@ using RaftKv.Engine.State.Encoding;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
-using static RaftKv.Tests.Unit.Hosting.NodeWaits;
 
 namespace RaftKv.Tests.Unit.Remote;
 
 /// <summary>A client does not know whether its cluster can withdraw claims.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class ClientWithdrawalTests
 {
     [Theory]
@@ -25,7 +25,7 @@ public sealed class ClientWithdrawalTests
         });
         var node = cluster.Nodes[0].Node;
         node.Runtime.SetFeatureLevel(level);
-        await UntilAsync(() => node.Runtime.Views.All(view => view.FeatureLevel == level));
+        await Wait.UntilAsync(() => node.Runtime.Views.All(view => view.FeatureLevel == level));
         var sent = new ConcurrentBag<CommandKind>();
         var network = new FaultyDialler(cluster)
         {
@@ -38,11 +38,11 @@ public sealed class ClientWithdrawalTests
         await using var held = await node.DefaultTenant.LockAsync("lock", TimeSpan.FromHours(1));
         using var caller = new CancellationTokenSource();
         var waiting = cluster.CreateClient(network, null).Tenant.LockAsync("lock", TimeSpan.FromHours(1), caller.Token);
-        await UntilAsync(() => sent.Contains(CommandKind.AwaitLock));
+        await Wait.UntilAsync(() => sent.Contains(CommandKind.AwaitLock));
 
         await caller.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => waiting);
-        await UntilAsync(async () => (await node.DefaultTenant.ListLocksAsync("lock").SingleAsync()).Waiting.Count == 0);
-        await UntilAsync(() => sent.Contains(CommandKind.WithdrawClaim) && sent.Contains(CommandKind.ReleaseLock) == releases);
+        await Wait.UntilAsync(async () => (await node.DefaultTenant.ListLocksAsync("lock").SingleAsync()).Waiting.Count == 0);
+        await Wait.UntilAsync(() => sent.Contains(CommandKind.WithdrawClaim) && sent.Contains(CommandKind.ReleaseLock) == releases);
     }
 }

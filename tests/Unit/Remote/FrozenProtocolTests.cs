@@ -15,6 +15,7 @@ namespace RaftKv.Tests.Unit.Remote;
 /// Version 1 of the protocol for clients has the frames, numbers and JSON fields of release 0.4. The recording never changes, except for the name
 /// of a renamed type or member. <c>FrozenLevelTests</c> covers the commands and results inside the frames.
 /// </summary>
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class FrozenProtocolTests
 {
     private static readonly string Recording = Path.Combine(DataDrivenFile.FindInRepository("tests/Unit/Remote/testdata"), "protocol-1.txt");
@@ -50,7 +51,7 @@ public sealed class FrozenProtocolTests
         var channel = new StreamChannel(stream);
         channel.Start(new FirstFrame());
         channel.Send(ClientFrame.Request, [0xa1], [0xa2, 0xa3]);
-        Assert.Equal("03000000" + "06" + "a1a2a3", Convert.ToHexStringLower(await stream.Written.Task.WaitAsync(RawClient.Patience)));
+        Assert.Equal("03000000" + "06" + "a1a2a3", Convert.ToHexStringLower(await stream.Written.Task.WaitAsync(Wait.Patience)));
     }
 
     [Fact]
@@ -58,14 +59,14 @@ public sealed class FrozenProtocolTests
     public async Task A_welcome_has_the_version_the_cluster_the_limits_and_a_status()
     {
         await using var cluster = await TestCluster.StartAsync(1, o => (o.MaxKeyBytes, o.MaxValueBytes) = (0x102, 0x30405));
-        var tenants = cluster.CreateClient(o => o.RequestTimeout = RawClient.Patience).Tenants;
+        var tenants = cluster.CreateClient(o => o.RequestTimeout = Wait.Patience).Tenants;
         await tenants.CreateAsync("shop");
         var dialler = new TestDialler(cluster.Nodes);
         var channel = await dialler.ConnectAsync((await dialler.ResolveAsync(default))[0], default);
         var first = new FirstFrame();
         channel.Start(first);
         new ClientHello("worker", "shop", await tenants.CreateTokenAsync("shop")).SendTo(channel);
-        var (type, payload) = await first.Frame.WaitAsync(RawClient.Patience);
+        var (type, payload) = await first.Frame.WaitAsync(Wait.Patience);
         channel.Close();
         Assert.Equal(ClientFrame.Welcome, type);
         Assert.Matches("^01000000" + ".{16}" + "02010000" + "05040300", Convert.ToHexStringLower(payload));

@@ -5,12 +5,12 @@ using RaftKv.Hosting.Remote;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
-using static RaftKv.Tests.Unit.Hosting.NodeWaits;
 
 namespace RaftKv.Tests.Unit.Remote;
 
 /// <summary>Nodes behind a load balancer, and a client that has only its address.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class LoadBalancerTests
 {
     [Fact]
@@ -25,15 +25,15 @@ public sealed class LoadBalancerTests
 
         first.CutOff();
         var write = client.Tenant.IncrementAsync("n").AsTask();
-        await UntilAsync(() => balancer.HasSeenTrial && !client.Executor.HasLeader());
-        await UntilAsync(async () => await health.CheckHealthAsync(new()) is { Status: HealthStatus.Degraded, Description: { } text }
+        await Wait.UntilAsync(() => balancer.HasSeenTrial && !client.Executor.HasLeader());
+        await Wait.UntilAsync(async () => await health.CheckHealthAsync(new()) is { Status: HealthStatus.Degraded, Description: { } text }
             && text.Contains("reach no leader", StringComparison.Ordinal));
 
         balancer.Node = second;
         Assert.Equal(2, await write);
         Assert.Equal(3, await client.Tenant.IncrementAsync("n"));
-        await UntilAsync(async () => (await health.CheckHealthAsync(new())).Status == HealthStatus.Healthy);
-        await UntilAsync(() => first.Node.Running.Clients.Clients == 0);
+        await Wait.UntilAsync(async () => (await health.CheckHealthAsync(new())).Status == HealthStatus.Healthy);
+        await Wait.UntilAsync(() => first.Node.Running.Clients.Clients == 0);
     }
 
     [Fact]
@@ -43,9 +43,9 @@ public sealed class LoadBalancerTests
         var node = cluster.Nodes[0].Node;
         await using var services = new ServiceCollection().AddLogging().AddSingleton(node)
             .AddHealthChecks().AddRaftKvTraffic().Services.BuildServiceProvider();
-        await UntilAsync(() => IsAsync(HealthStatus.Healthy));
+        await Wait.UntilAsync(() => IsAsync(HealthStatus.Healthy));
         cluster.Nodes[0].CutOff();
-        await UntilAsync(() => IsAsync(HealthStatus.Degraded));
+        await Wait.UntilAsync(() => IsAsync(HealthStatus.Degraded));
 
         async Task<bool> IsAsync(HealthStatus serving)
         {

@@ -58,7 +58,7 @@ public sealed class PortListenerTests
             Addresses = node.Running.ClientListener!.EndPoint.ToString(),
             Token = await node.Tenants.CreateTokenAsync("default"),
             CaFile = cluster.DirectoryOf(0) + ".ca",
-            RequestTimeout = RawClient.Patience,
+            RequestTimeout = Wait.Patience,
         };
         using var client = new RaftKvClient(options);
         await client.Tenant.PutAsync("k", "v");
@@ -80,7 +80,7 @@ public sealed class PortListenerTests
         await node.DefaultTenant.GetAsync("k");
         node.Running.ClientListener!.MaxOpenFiles = 100;
         await AwaitCloseAsync(node.Running.ClientListener.EndPoint, []);
-        using var patience = new CancellationTokenSource(RawClient.Patience);
+        using var patience = new CancellationTokenSource(Wait.Patience);
         string? reason = null;
         while (reason is null)
             reason = (await node.Audit.ListAsync(null, "connect", 1, patience.Token)).Entries.SingleOrDefault()?.Outcome;
@@ -92,7 +92,7 @@ public sealed class PortListenerTests
         using var socket = new TcpClient();
         await socket.ConnectAsync(address);
         await socket.GetStream().WriteAsync(sent);
-        var end = await Record.ExceptionAsync(() => socket.GetStream().CopyToAsync(Stream.Null).WaitAsync(RawClient.Patience));
+        var end = await Record.ExceptionAsync(() => socket.GetStream().CopyToAsync(Stream.Null).WaitAsync(Wait.Patience));
         Assert.True(end is null or IOException, end?.Message);
     }
 

@@ -4,12 +4,12 @@ using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
 using static RaftKv.Tests.Harness.RawClient;
-using static RaftKv.Tests.Unit.Hosting.NodeWaits;
 
 namespace RaftKv.Tests.Unit.Remote;
 
 /// <summary>Scans and workers under a quota of operations, in a node and in clients with both kinds of tokens.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class QuotaPacingTests : IAsyncLifetime
 {
     private TestCluster _cluster = null!;
@@ -18,7 +18,7 @@ public sealed class QuotaPacingTests : IAsyncLifetime
 
     private RaftKvNode Node => _cluster.Nodes[0].Node;
 
-    public async Task InitializeAsync() => _cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = Patience);
+    public async Task InitializeAsync() => _cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = Wait.Patience);
 
     public async Task DisposeAsync() => await _cluster.DisposeAsync();
 
@@ -104,7 +104,7 @@ public sealed class QuotaPacingTests : IAsyncLifetime
         owner.Peeks.Take(int.MaxValue, Node.Runtime.Now);
         owner.FollowUps.Take(int.MaxValue, Node.Runtime.Now);
         var peek = queue.PeekAsync(isOfWorker: true, default).AsTask();
-        await UntilAsync(async () => await Record.ExceptionAsync(() => queue.TakeAsync(1)) is QuotaExceededException);
+        await Wait.UntilAsync(async () => await Record.ExceptionAsync(() => queue.TakeAsync(1)) is QuotaExceededException);
         Assert.False(peek.IsCompleted);
     }
 
@@ -135,7 +135,7 @@ public sealed class QuotaPacingTests : IAsyncLifetime
         var limiter = Node.Running.Clients.Limiters.Acquire("a");
         await Node.Tenants.AlterAsync("a", s => s with { MaxOperationsPerSecond = operations });
         // The node fills the bucket after it has set the quota.
-        await UntilAsync(() => limiter.OperationsPerSecond == operations && limiter.IsChecked);
+        await Wait.UntilAsync(() => limiter.OperationsPerSecond == operations && limiter.IsChecked);
         return limiter;
     }
 }

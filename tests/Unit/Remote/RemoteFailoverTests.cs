@@ -9,6 +9,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Remote;
 
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class RemoteFailoverTests : IAsyncLifetime
 {
     private TestCluster _cluster = null!;

@@ -6,6 +6,7 @@ namespace RaftKv.Tests.Unit.Remote;
 
 /// <summary>A client beside nodes that restart one after the other, each as soon as the previous one is ready.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class RollingRestartTests
 {
     [Fact]

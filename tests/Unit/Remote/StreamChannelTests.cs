@@ -2,13 +2,12 @@ using RaftKv.Consensus.Transport;
 using RaftKv.Hosting.Remote;
 using RaftKv.Hosting.Requests;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Remote;
 
 public sealed class StreamChannelTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
-
     [Fact]
     public async Task No_frame_follows_one_whose_write_has_failed()
     {

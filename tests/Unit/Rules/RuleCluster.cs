@@ -29,7 +29,7 @@ internal sealed class RuleCluster : IAsyncDisposable
         while (await ask() is var answer && Caller.CodeOf(answer) != until)
         {
             Assert.False(limit.IsCancellationRequested, $"expected '{until}', got '{answer}'");
-            await Task.Yield();
+            await Wait.PauseAsync();
         }
     }
 

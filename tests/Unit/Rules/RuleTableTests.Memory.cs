@@ -1,5 +1,6 @@
 using RaftKv.Engine.Budgets;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting;
 using Xunit;
 
@@ -21,7 +22,7 @@ public sealed partial class RuleTableTests
             .FirstOrDefault(answer => answer != Caller.Ok, Caller.Ok));
         MemoryAccount[] accounts = [requestMemory.Input, requestMemory.Replies, requestMemory.Reads];
         var (peak, excess) = (0L, 0L);
-        await NodeWaits.UntilAsync(() =>
+        await Wait.UntilAsync(() =>
         {
             peak = Math.Max(peak, accounts.Sum(account => account.Used));
             excess = Math.Max(excess, accounts.Max(account => account.Used - account.Limit));
@@ -54,10 +55,10 @@ public sealed partial class RuleTableTests
             keys.ForEach(key => batch.Get(key));
             Assert.True((await tenant.BatchAsync(batch)).Succeeded);
         }));
-        await NodeWaits.UntilAsync(() => account.IsContended);
+        await Wait.UntilAsync(() => account.IsContended);
         // The reads check their deadlines once a second, which must not end them.
         var until = node.Node.Runtime.Now + 1_200_000_000;
-        await NodeWaits.UntilAsync(() => node.Node.Runtime.Now > until);
+        await Wait.UntilAsync(() => node.Node.Runtime.Now > until);
         own.Shrink(0);
         await reads;
         Assert.Equal(0, account.Used);

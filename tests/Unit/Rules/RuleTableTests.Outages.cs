@@ -1,5 +1,6 @@
 using RaftKv.Engine.Budgets;
 using RaftKv.Hosting;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting;
 using Xunit;
 
@@ -28,7 +29,7 @@ public sealed partial class RuleTableTests
         var coordinators = await node.ConnectAllAsync(Shop, token);
         await Row.Served.CheckAsync(writers, c => c.PutAsync("k", "v"));
         await Task.WhenAll(Cluster.Nodes.Skip(1).Select(other => other.StopAsync()));
-        await NodeWaits.UntilAsync(() => !node.Node.Runtime.Views.Any(view => view.IsLeaderReachable));
+        await Wait.UntilAsync(() => !node.Node.Runtime.Views.Any(view => view.IsLeaderReachable));
         await RuleCluster.RepeatAsync(() => readers[Way.Embedded].PutAllAsync(KeysOfBothGroups, "v"), until: NoLeader.Embedded);
         await Task.WhenAll(
             NoLeader.CheckAsync(readers, c => c.GetAsync("k")),
@@ -108,7 +109,7 @@ public sealed partial class RuleTableTests
                 o.ElectionTimeout = TimeSpan.FromSeconds(2);
         });
         await NodeWaits.AwaitReplicasAsync([.. Cluster.Nodes.Select(node => node.Node)], replicas);
-        await NodeWaits.UntilAsync(() => Cluster.Nodes.Sum(node => node.Node.Describe().Groups.Count(group => !group.IsElsewhere)) == 2 * replicas);
+        await Wait.UntilAsync(() => Cluster.Nodes.Sum(node => node.Node.Describe().Groups.Count(group => !group.IsElsewhere)) == 2 * replicas);
         var token = await Cluster.CreateTenantAsync(Shop, new() { Partitions = 8 });
         Assert.Equal(2, (await Cluster.Tenants.DescribeAsync(Shop)).Groups.Distinct().Count());
         return token;

@@ -102,7 +102,7 @@ public sealed class RemovalTests
         foreach (var store in StoresOf(runtime).Cast<MemoryStateStore>())
             store.IsShortOfSpace = isDisk;
         runtime.Memory.Track("keys", MemoryPart.Indexes, () => isDisk ? 0 : runtime.Memory.Limit);
-        return Hosting.NodeWaits.UntilAsync(
+        return Wait.UntilAsync(
             async () => await Record.ExceptionAsync(async () => await node.Tenant.PutAsync("probe", "1")) is UnavailableException);
     }
 

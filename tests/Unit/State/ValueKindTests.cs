@@ -1,4 +1,5 @@
 using System.Text;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
@@ -17,7 +18,6 @@ using RaftKv.Tests.Harness.State;
 using RaftKv.Tests.Unit.Server.Resp;
 using RaftKv.Tests.Unit.State.Stacks;
 using Xunit;
-using MemoryCluster = RaftKv.Testing.TestCluster;
 
 namespace RaftKv.Tests.Unit.State;
 
@@ -158,7 +158,7 @@ public sealed class ValueKindTests : IDisposable
         var tenant = backup.Add("default", null);
         backup.Put(tenant, "s", "\u0003top", kind: Stack);
         backup.Put(tenant, "t", "plain");
-        await using var cluster = await MemoryCluster.StartAsync(1, o => o.Groups = 1);
+        await using var cluster = await PatientCluster.StartAsync(1, o => o.Groups = 1);
         await cluster.Nodes[0].Node.RestoreAsync(new MemoryStream(await backup.WriteAsync()), new RestoreOptions());
         await Assert.ThrowsAsync<WrongValueException>(async () => await cluster.Tenant.GetAsync("s"));
         Assert.Equal("t", Assert.Single(await cluster.Tenant.ScanAsync("").ToListAsync()).Name);
@@ -220,7 +220,7 @@ public sealed class ValueKindTests : IDisposable
             // The first request for a database is answered when the database has been created.
             var reply = client.Do(command.Split(' '));
             if (reply.Length == 0)
-                reply = await client.ReceiveAsync(1).WaitAsync(TimeSpan.FromSeconds(20));
+                reply = await client.ReceiveAsync(1).WaitAsync(TimeSpan.FromSeconds(20), Ambient.Time);
             var lines = reply.Split("\r\n", StringSplitOptions.RemoveEmptyEntries).Where(line => line[0] != '$' || line == "$-1");
             replies.Add(string.Join(' ', lines.Select(line => line.Split(' ')[0])));
         }

@@ -2,6 +2,7 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Faster;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 
@@ -86,7 +87,7 @@ public sealed class FullHeapStoreTests : IDisposable
     private void Checkpoint()
     {
         Assert.True(_store.TryBeginCheckpoint());
-        SpinWait.SpinUntil(() => _store.PollCheckpoint() is not null);
+        Wait.Until(() => _store.PollCheckpoint() is not null);
     }
 
     private void RestartAndCheck()

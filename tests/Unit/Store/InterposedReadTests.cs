@@ -7,6 +7,7 @@ using RaftKv.Testing.Store;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Store;
 
@@ -14,8 +15,6 @@ namespace RaftKv.Tests.Unit.Store;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class InterposedReadTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
-
     /// <summary>
     /// A checkpoint starts when all threads have left FASTER's epoch. One slow read must not block the shard's thread
     /// and all its groups.

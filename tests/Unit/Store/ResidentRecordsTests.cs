@@ -2,6 +2,7 @@ using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store;
 using RaftKv.Testing.Store;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 using static RaftKv.Tests.Unit.Store.StoreFixture;
@@ -99,7 +100,7 @@ public sealed class ResidentRecordsTests
         Assert.Equal(1, fixture.Store.Resident.Overwrites);
         Assert.True(fixture.Store.TryBeginCheckpoint());
         fixture.Put(0, [4]);
-        SpinWait.SpinUntil(() => fixture.Store.PollCheckpoint() is not null);
+        Wait.Until(() => fixture.Store.PollCheckpoint() is not null);
         fixture.Restart();
         Assert.Equal([3], fixture.Get(0));
     }

@@ -8,6 +8,7 @@ using RaftKv.Testing.Store;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Store;
 
@@ -20,8 +21,6 @@ public sealed class SlowStoreTests : IDisposable
 {
     /// <summary>The device syncs after each part of 1 MiB.</summary>
     private const int PartBytes = 1 << 20;
-
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
     private static readonly FasterStoreOptions Options = StoreFixture.Small with
     {

@@ -13,6 +13,7 @@ namespace RaftKv.Tests.Unit.Testing;
 
 /// <summary>Backups of a whole cluster, here in memory.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class BackupTests : IDisposable
 {
     private readonly string _home = Directory.CreateTempSubdirectory("raftkv-backups-").FullName;

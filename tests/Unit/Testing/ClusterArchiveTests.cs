@@ -2,6 +2,7 @@ using System.Diagnostics.Metrics;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using RaftKv.AspNetCore.Http;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
@@ -9,13 +10,13 @@ using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting.Backup;
 using Xunit;
-using NodeWaits = RaftKv.Tests.Unit.Hosting.NodeWaits;
 using SmallNode = RaftKv.Tests.Unit.Hosting.SmallNode;
 
 namespace RaftKv.Tests.Unit.Testing;
 
 /// <summary>Every node knows the backups of its cluster.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class ClusterArchiveTests : IDisposable
 {
     private readonly string _home = Directory.CreateTempSubdirectory("raftkv-archive-").FullName;
@@ -28,7 +29,7 @@ public sealed class ClusterArchiveTests : IDisposable
         await using var cluster = await TestCluster.StartAsync(3, o => (o.ArchiveDirectory, o.ArchiveInterval) = (_home, TimeSpan.FromSeconds(1)));
         var before = await AwaitBackupsAsync(cluster.Nodes[0].Node, b => b is { AgeSeconds: not null, Writers: [_], Standbys: [_, _] });
         await cluster.Nodes.Single(node => node.Name == before.Writers[0]).KillAsync();
-        var killedAt = TimeProvider.System.GetUtcNow().AddSeconds(1);
+        var killedAt = Ambient.Time.GetUtcNow().AddSeconds(1);
         foreach (var node in cluster.Nodes.Where(node => node.IsRunning))
             await AwaitBackupsAsync(node.Node, b => b is { Writers: [_], Standbys: [_], Problems: [] } && b.NewestRestorePoint > killedAt);
     }
@@ -75,12 +76,12 @@ public sealed class ClusterArchiveTests : IDisposable
         };
         await using (var cluster = await StartAsync(bucket))
         {
-            await NodeWaits.UntilAsync(() => hanging.Task.IsCompleted);
+            await Wait.UntilAsync(() => hanging.Task.IsCompleted);
             await cluster.Tenant.PutAsync("k", "v");
             Assert.False((await hanging.Task).IsCancellationRequested);
         }
 
-        await NodeWaits.UntilAsync(async () => (await hanging.Task).IsCancellationRequested);
+        await Wait.UntilAsync(async () => (await hanging.Task).IsCancellationRequested);
     }
 
     [Fact]
@@ -88,20 +89,20 @@ public sealed class ClusterArchiveTests : IDisposable
     {
         var bucket = new ArchiveBucket();
         await using (var lost = await StartAsync(bucket))
-            await NodeWaits.UntilAsync(() => !bucket.Objects.IsEmpty);
+            await Wait.UntilAsync(() => !bucket.Objects.IsEmpty);
         var inherited = bucket.Objects.Keys.ToHashSet();
         await using var cluster = await StartAsync(bucket, restoreFrom: ArchiveBucket.Url);
         var node = cluster.Nodes[0];
-        await NodeWaits.UntilAsync(() => bucket.Objects.Count > inherited.Count);
+        await Wait.UntilAsync(() => bucket.Objects.Count > inherited.Count);
         await node.KillAsync();
         var expiring = bucket.Objects.Keys.Except(inherited).ToList();
         await node.RestartAsync();
-        await NodeWaits.UntilAsync(() => bucket.Objects.Keys.Except([.. inherited, .. expiring]).Any(IsFull));
+        await Wait.UntilAsync(() => bucket.Objects.Keys.Except([.. inherited, .. expiring]).Any(IsFull));
         await cluster.Clock.AdvanceAsync(TimeSpan.FromDays(2));
         // A start searches for expired chains.
         await node.KillAsync();
         await node.RestartAsync();
-        await NodeWaits.UntilAsync(() => !expiring.Exists(bucket.Objects.ContainsKey));
+        await Wait.UntilAsync(() => !expiring.Exists(bucket.Objects.ContainsKey));
         Assert.Empty(inherited.Except(bucket.Objects.Keys));
 
         static bool IsFull(string key) => key.Contains("-full-", StringComparison.Ordinal);
@@ -117,7 +118,7 @@ public sealed class ClusterArchiveTests : IDisposable
     private static async Task<BackupDescription> AwaitBackupsAsync(RaftKvNode node, Func<BackupDescription, bool> condition)
     {
         BackupDescription? backups = null;
-        await NodeWaits.UntilAsync(() => (backups = node.Describe().Backups) is not null && condition(backups));
+        await Wait.UntilAsync(() => (backups = node.Describe().Backups) is not null && condition(backups));
         return backups!;
     }
 

@@ -13,6 +13,7 @@ namespace RaftKv.Tests.Unit.Testing;
 
 /// <summary>Custom commands on whole nodes, as an application registers and calls them.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class CustomCommandClusterTests
 {
     private const string Reserve = "reserve-stock";
@@ -194,13 +195,13 @@ public sealed class CustomCommandClusterTests
         var (node, group) = (cluster.Nodes[0].Node, cluster.Nodes[0].Node.DefaultGroup);
         // A halted group does not answer. A call that ends as unavailable without a halt was not sent in time.
         var soon = new RequestOptions { Timeout = TimeSpan.FromSeconds(1) };
-        await NodeWaits.UntilAsync(async () =>
+        await Wait.UntilAsync(async () =>
             await Assert.ThrowsAnyAsync<RaftKvException>(() => cluster.Tenant.ExecuteAsync("seats", ["k"], "2147483647", soon).AsTask())
                 is not UnavailableException || cluster.Nodes.Any(n => HaltOf(n, group) is not null));
-        Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => HaltOf(n, group) is not null), TimeSpan.FromSeconds(30)));
+        await Wait.UntilAsync(() => cluster.Nodes.All(n => HaltOf(n, group) is not null));
         Assert.Contains("more memory than this process can have", HaltOf(cluster.Nodes[0], group), StringComparison.Ordinal);
         await node.SkipEntryAsync(group, node.Describe().Groups.Single(g => g.Id == group).HaltedAt);
-        Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => HaltOf(n, group) is null), TimeSpan.FromSeconds(30)));
+        await Wait.UntilAsync(() => cluster.Nodes.All(n => HaltOf(n, group) is null));
         Assert.Equal("3", (await cluster.Tenant.ExecuteAsync("seats", ["k"], "3")).Text);
 
         static string? HaltOf(TestNode node, uint group) => node.Node.Describe().Groups.Single(g => g.Id == group).HaltReason;
@@ -217,6 +218,7 @@ public sealed class CustomCommandClusterTests
     }
 
     [Fact]
+    [Trait(Timing.Name, Timing.Real)]
     public async Task The_first_slow_call_of_a_quick_command_stalls_no_other_group_and_causes_no_election()
     {
         using var entered = new SemaphoreSlim(0);

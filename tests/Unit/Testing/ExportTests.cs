@@ -13,6 +13,7 @@ using static RaftKv.Tests.Unit.Testing.ExportDriver;
 namespace RaftKv.Tests.Unit.Testing;
 
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class ExportTests : IDisposable
 {
     /// <summary>Lines of version 1. Every later version must read them.</summary>

@@ -11,6 +11,7 @@ namespace RaftKv.Tests.Unit.Testing;
 
 /// <summary>What an application sees of a node whose memory budget is used up.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class FullBudgetTests
 {
     [Fact]
@@ -23,7 +24,7 @@ public sealed class FullBudgetTests
             await large.PutAsync($"k{i}", "1");
         await (await node.Tenants.CreateAsync("small")).PutAsync("k", "1");
         node.Runtime.Memory.Track("keys", MemoryPart.Indexes, () => node.Runtime.Memory.ShortAt);
-        await Hosting.NodeWaits.UntilAsync(() => node.Describe().Nodes[0].Problem?.EndsWith("tenants: large", StringComparison.Ordinal) is true);
+        await Wait.UntilAsync(() => node.Describe().Nodes[0].Problem?.EndsWith("tenants: large", StringComparison.Ordinal) is true);
     }
 
     [Fact]
@@ -36,7 +37,7 @@ public sealed class FullBudgetTests
         foreach (var key in keys.Append("kept"))
             await orders.PutAsync(key, "1");
         node.Runtime.Memory.Track("keys", MemoryPart.Indexes, () => node.Runtime.Memory.Limit);
-        await Hosting.NodeWaits.UntilAsync(() => node.Runtime.Memory.Shortage is not null);
+        await Wait.UntilAsync(() => node.Runtime.Memory.Shortage is not null);
 
         var refusal = await Assert.ThrowsAsync<UnavailableException>(async () => await orders.PutAsync("new", "1"));
         Assert.Contains("node n1 has used up its memory budget", refusal.Message, StringComparison.Ordinal);

@@ -13,6 +13,7 @@ using static RaftKv.Tests.Unit.Testing.ExportDriver;
 namespace RaftKv.Tests.Unit.Testing;
 
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class ImportTests : IAsyncLifetime
 {
     private TestCluster _cluster = null!;
@@ -78,6 +79,7 @@ public sealed class ImportTests : IAsyncLifetime
     [InlineData("ahead")]
     [InlineData("complete")]
     [InlineData("deleted")]
+    [Trait(Timing.Name, Timing.Real)]
     public async Task An_import_goes_on_behind_another_one_of_the_same_file_but_not_in_a_deleted_key(string state)
     {
         string[] lines = [.. Enumerable.Range(0, 1700).Select(i => $$"""{"kind":"list","key":"k","value":"{{i}}"}""")];

@@ -5,6 +5,7 @@ using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Caching;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
@@ -17,13 +18,13 @@ using RaftKv.Tests.Harness;
 using Xunit;
 using LineLogger = RaftKv.Tests.Unit.Transport.LineLogger;
 using MemoryObjects = RaftKv.Tests.Harness.Backup.MemoryObjects;
-using NodeWaits = RaftKv.Tests.Unit.Hosting.NodeWaits;
 using SmallNode = RaftKv.Tests.Unit.Hosting.SmallNode;
 
 namespace RaftKv.Tests.Unit.Testing;
 
 /// <summary>Clusters that start with <see cref="RaftKvOptions.RestoreFrom"/>.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class InitialRestoreTests : IAsyncLifetime
 {
     private readonly string _home = Directory.CreateTempSubdirectory("raftkv-initial-").FullName;
@@ -213,7 +214,7 @@ public sealed class InitialRestoreTests : IAsyncLifetime
         var route = (await node.Tenants.ReadLocalRecordAsync("orders", default))!.Partitions[0].Route;
         var order = await node.Parts.Catalogue.TryWriteAsync(new CatalogueUpdate().Put(CatalogueKeys.LastRestore, "0"), default);
         // The command succeeds when the new cluster has raised its feature level.
-        await NodeWaits.UntilAsync(async () => await PendingOperation<bool>.SendAsync(
+        await Wait.UntilAsync(async () => await PendingOperation<bool>.SendAsync(
             node.Executor, route, OperationKind.Write, node.Options.RequestTimeout,
             command => BeginImportCommand.Encode(command, BeginImportCommand.Backup, order, order, 0),
             operation => new CommandResult(operation.Result.Span).Status == ResultStatus.Ok, default));
@@ -231,7 +232,7 @@ public sealed class InitialRestoreTests : IAsyncLifetime
 
     private async Task RunAsync(RaftKvNode node)
     {
-        using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(1));
+        using var patience = new TimeLimit(TimeSpan.FromMinutes(1));
         var restore = new InitialRestore(node.Parts.Tenants, node.Parts.Backups, node.Options, Backups, _log);
         var failure = await Record.ExceptionAsync(() => restore.RunAsync(node.Failure, patience.Token));
         Assert.True(failure is null, string.Join('\n', [.. _log.Lines, $"{failure}"]));

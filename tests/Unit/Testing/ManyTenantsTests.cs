@@ -5,12 +5,12 @@ using RaftKv.Hosting.Requests;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
-using static RaftKv.Tests.Unit.Hosting.NodeWaits;
 
 namespace RaftKv.Tests.Unit.Testing;
 
 /// <summary>A node with many tenants reads only the changed records of the catalogue.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class ManyTenantsTests
 {
     [Fact]
@@ -26,20 +26,20 @@ public sealed class ManyTenantsTests
         {
             var (tenant, other) = (tenants[i], 3 - tenants[i].Client.RouteOf([]).Group);
             await node.Tenants.MoveAsync($"t{i}", 0, other);
-            await UntilAsync(() => tenant.Client.RouteOf([]).Group == other);
+            await Wait.UntilAsync(() => tenant.Client.RouteOf([]).Group == other);
             var weights = node.Runtime.Weights;
             await node.Tenants.AlterAsync($"t{i}", s => s with { MaxOperationsPerSecond = 1, Weight = 7 });
             await AwaitQuotaAsync(tenant);
-            await UntilAsync(() => node.Runtime.Weights != weights);
+            await Wait.UntilAsync(() => node.Runtime.Weights != weights);
         }
 
         await AwaitQuotaAsync(node.Tenants.Open("unused"));
         await node.Tenants.DropAsync("t9");
-        await UntilAsync(() => tenants[9].Client.Keys.Layout is null);
+        await Wait.UntilAsync(() => tenants[9].Client.Keys.Layout is null);
         Assert.Equal(["t5"], node.Parts.Routers.TakeOutdated(["groups", "tenant/t5"]).Select(router => router.Name).Except(["unused"]));
 
         static Task AwaitQuotaAsync(Tenant tenant) =>
-            UntilAsync(async () => await Record.ExceptionAsync(async () => await tenant.GetAsync("key")) is QuotaExceededException);
+            Wait.UntilAsync(async () => await Record.ExceptionAsync(async () => await tenant.GetAsync("key")) is QuotaExceededException);
     }
 
     [Fact]

@@ -12,6 +12,7 @@ namespace RaftKv.Tests.Unit.Testing;
 
 /// <summary>An embedded node restores files, directories and archives.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class RestoreFromPathTests : IDisposable
 {
     private readonly string _home = Directory.CreateTempSubdirectory("raftkv-backups-").FullName;

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Testing;
 
@@ -9,8 +10,6 @@ namespace RaftKv.Tests.Unit.Testing;
 [Trait(Tier.Name, Tier.Gate)]
 public class TestClockTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
-
     private readonly TestClock _clock = new(static _ => Task.CompletedTask);
 
     [Fact]

@@ -6,15 +6,15 @@ using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Testing;
 
 /// <summary>The cluster in memory that the tests of a service use.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public class TestClusterTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
-
     [Theory]
     [InlineData(1)]
     [InlineData(3)]
@@ -315,10 +315,9 @@ public class TestClusterTests
     private static async Task<TestCluster> StartFiveNodesAsync()
     {
         var cluster = await TestCluster.StartAsync(5);
-        Assert.True(SpinWait.SpinUntil(
+        await Wait.UntilAsync(
             () => cluster.Nodes.SelectMany(n => n.Node.Describe().Groups).GroupBy(g => g.Id)
-                .All(views => views.All(g => g.Voters.Count == 3) && views.Count(g => g.IsElsewhere) == 2),
-            TimeSpan.FromMinutes(1)));
+                .All(views => views.All(g => g.Voters.Count == 3) && views.Count(g => g.IsElsewhere) == 2));
         return cluster;
     }
 }

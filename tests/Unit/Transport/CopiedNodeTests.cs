@@ -23,7 +23,7 @@ public sealed class CopiedNodeTests
         await using var three = new TestNode(3);
         TestNode.Start(one, two, three);
         foreach (var node in new[] { one, two, three })
-            Assert.True(SpinWait.SpinUntil(() => Others(node).All(node.Transport.IsConnected), TimeSpan.FromSeconds(20)));
+            await Wait.UntilAsync(() => Others(node).All(node.Transport.IsConnected));
         await using var copy = Start(2);
         copy.SetPeer(1, one.Port);
         copy.SetPeer(3, three.Port);

@@ -26,7 +26,7 @@ public sealed class DnsOutageTests
         _dns.Break(isSlow);
         await one.Transport.RemovePeerAsync(2);
         one.Transport.SetPeer(new PeerAddress(2, "n2.test", two.Port));
-        await Hosting.NodeWaits.UntilAsync(() => one.Transport.IsConnected(2));
+        await Wait.UntilAsync(() => one.Transport.IsConnected(2));
     }
 
     [Fact]

@@ -10,8 +10,6 @@ namespace RaftKv.Tests.Unit.Transport;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class FoundingTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
-
     /// <summary>
     /// If two of three nodes could found it, a founder that lost its disk and one that starts late could do so a
     /// second time.
@@ -23,7 +21,7 @@ public sealed class FoundingTests
         await using var first = new TestNode(one.Own, registry: one.Registry);
         await using var second = new TestNode(two.Own, registry: two.Registry);
         TestNode.Start(first, second);
-        Assert.True(SpinWait.SpinUntil(() => one.Own.MissingFounders.Count == 1 && two.Own.MissingFounders.Count == 1, Patience));
+        await Wait.UntilAsync(() => one.Own.MissingFounders.Count == 1 && two.Own.MissingFounders.Count == 1);
         Assert.Equal("n3", Assert.Single(one.Own.MissingFounders));
         Assert.False(first.Send(2, "early"));
         Assert.False(first.Transport.IsConnected(2));

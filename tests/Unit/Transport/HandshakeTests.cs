@@ -124,8 +124,8 @@ public sealed class HandshakeTests
         one.SetPeer(2, port);
         TestNode.Start(one);
         // The second attempt follows at once, then comes the pause.
-        Assert.True(SpinWait.SpinUntil(() =>
-            one.Logger.Lines.Count(line => line.Contains("has been unreachable", StringComparison.Ordinal)) >= 2, TimeSpan.FromSeconds(20)));
+        await Wait.UntilAsync(() =>
+            one.Logger.Lines.Count(line => line.Contains("has been unreachable", StringComparison.Ordinal)) >= 2);
         await using var two = new TestNode(2, options: TestNode.Options with { Listen = new(System.Net.IPAddress.Loopback, port) });
         two.SetPeer(1, one.Port);
         TestNode.Start(two);
@@ -142,8 +142,8 @@ public sealed class HandshakeTests
         one.Transport.SetPeer(address);
         TestNode.Start(one);
         var expected = $"kv-2 ({address}) has been unreachable";
-        Assert.True(SpinWait.SpinUntil(() =>
-            one.Logger.Lines.Any(line => line.Contains(expected, StringComparison.Ordinal)), TimeSpan.FromSeconds(20)));
+        await Wait.UntilAsync(() =>
+            one.Logger.Lines.Any(line => line.Contains(expected, StringComparison.Ordinal)));
     }
 
     [Fact]
@@ -177,8 +177,8 @@ public sealed class HandshakeTests
         TestNode.Start(two);
         TestNode.Start(one);
         one.SetPeer(2, two.Port);
-        Assert.True(SpinWait.SpinUntil(() =>
-            two.Logger.Lines.Any(line => line.Contains("is not a peer of node 2", StringComparison.Ordinal)), TimeSpan.FromSeconds(20)));
+        await Wait.UntilAsync(() =>
+            two.Logger.Lines.Any(line => line.Contains("is not a peer of node 2", StringComparison.Ordinal)));
         two.SetPeer(1, one.Port);
         // No OnRefused comes before, because this refusal is temporary.
         await one.Handler.ExpectAsync("connected 2");
@@ -190,8 +190,8 @@ public sealed class HandshakeTests
         await using var one = new TestNode(1, cluster: 8);
         await using var two = new TestNode(2, cluster: 7);
         TestNode.Start(one, two);
-        Assert.True(SpinWait.SpinUntil(() =>
-            two.Logger.Lines.Count(line => line.Contains("refused", StringComparison.Ordinal)) >= 4, TimeSpan.FromSeconds(20)));
+        await Wait.UntilAsync(() =>
+            two.Logger.Lines.Count(line => line.Contains("refused", StringComparison.Ordinal)) >= 4);
         Assert.StartsWith("refused 2", await one.Handler.NextAsync(), StringComparison.Ordinal);
         one.Handler.ExpectNothingMore();
     }

@@ -34,7 +34,7 @@ public sealed class HostileConnectionTests
             await ReadToEndAsync(socket);
         }
 
-        Assert.True(SpinWait.SpinUntil(() => node.Transport.PendingHandshakes == 0, TimeSpan.FromSeconds(20)));
+        await Wait.UntilAsync(() => node.Transport.PendingHandshakes == 0);
         // A connection without a node's first frame may be a health check, every few seconds.
         Assert.Equal(hellos, node.Logger.Lines.Count(line => line.StartsWith("Warning", StringComparison.Ordinal)));
         Assert.Equal(50 - hellos, node.Logger.Lines.Count(line => line.StartsWith("Debug: closed a connection", StringComparison.Ordinal)));
@@ -77,7 +77,7 @@ public sealed class HostileConnectionTests
             sockets.Add(await ConnectAsync(node));
         for (var i = 0; i < 6; i++)
             await ReadToEndAsync(sockets[i]);
-        Assert.True(SpinWait.SpinUntil(() => node.Transport.PendingHandshakes == 4, TimeSpan.FromSeconds(20)));
+        await Wait.UntilAsync(() => node.Transport.PendingHandshakes == 4);
         await using var one = new TestNode(1);
         TestNode.Start(one);
         node.SetPeer(1, one.Port);
@@ -205,7 +205,7 @@ public sealed class HostileConnectionTests
         };
         await using var node = new TestNode(2, options: options);
         TestNode.Start(node);
-        Assert.True(SpinWait.SpinUntil(() => Volatile.Read(ref isWatching), TimeSpan.FromMinutes(1)));
+        await Wait.UntilAsync(() => Volatile.Read(ref isWatching));
         node.SetPeer(1, 1);
         using var socket = await ConnectAsync(node);
         await ShakeHandsAsync(socket, node);

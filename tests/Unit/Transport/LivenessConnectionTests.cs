@@ -34,7 +34,7 @@ public sealed class LivenessConnectionTests : IAsyncLifetime, IDisposable
         using (var liveness = await ConnectAsync(_node))
         {
             await SendAsync(liveness, FrameHeader.Frame(FrameType.LivenessConnection, Payload(_number, 1)));
-            Assert.True(SpinWait.SpinUntil(() => _node.Transport.PendingHandshakes == 0, TimeSpan.FromSeconds(20)));
+            await Wait.UntilAsync(() => _node.Transport.PendingHandshakes == 0);
             _node.Handler.ExpectNothingMore();
         }
 

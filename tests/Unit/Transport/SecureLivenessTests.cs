@@ -42,7 +42,7 @@ public sealed class SecureLivenessTests : IDisposable
         {
             liveness.Send(FrameType.LivenessConnection, Payload([.. number, .. BitConverter.GetBytes(1UL)]));
             await liveness.FlushAsync(None);
-            Assert.True(SpinWait.SpinUntil(() => node.Transport.PendingHandshakes == 0, TimeSpan.FromSeconds(20)));
+            await Wait.UntilAsync(() => node.Transport.PendingHandshakes == 0);
             node.Handler.ExpectNothingMore();
         }
 

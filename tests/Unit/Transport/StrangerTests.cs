@@ -83,7 +83,7 @@ public sealed class StrangerTests : IDisposable
         member.Transport.Start();
         await node.Handler.ExpectAsync("connected 1");
         open.ForEach(client => client.Dispose());
-        Assert.True(SpinWait.SpinUntil(() => node.Transport.PendingHandshakes == 0, TimeSpan.FromSeconds(20)), "connections are left over");
+        await Wait.UntilAsync(() => node.Transport.PendingHandshakes == 0, "connections are left over");
     }
 
     /// <summary>Otherwise each connection could make the node allocate as much as the largest frame of a peer.</summary>

@@ -242,7 +242,7 @@ public sealed class TcpTransportTests
 
         Assert.InRange(taken, 30, 5_000);
         gate.Set();
-        Assert.True(SpinWait.SpinUntil(() => Volatile.Read(ref arrived) == taken, TimeSpan.FromSeconds(20)));
+        await Wait.UntilAsync(() => Volatile.Read(ref arrived) == taken);
         Assert.True(one.Send(2, "there is room again"));
     }
 
@@ -276,8 +276,7 @@ public sealed class TcpTransportTests
             await one.Handler.ExpectAsync("disconnected 2");
         }
 
-        Assert.True(SpinWait.SpinUntil(() => handed.All(frame => frame.Length == 0), TimeSpan.FromSeconds(20)),
-            $"{handed.Count(frame => frame.Length > 0)} left");
+        await Wait.UntilAsync(() => handed.All(frame => frame.Length == 0));
     }
 
     [Fact]

@@ -5,6 +5,7 @@ using RaftKv.Engine.Wal.Log;
 using RaftKv.Engine.Wal.Write;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Wal;
 
@@ -12,8 +13,6 @@ namespace RaftKv.Tests.Unit.Wal;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class LongFrameTests : WalFixture, IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-
     private readonly string _home = Directory.CreateTempSubdirectory("raftkv-log-").FullName;
 
     public void Dispose() => Directory.Delete(_home, recursive: true);

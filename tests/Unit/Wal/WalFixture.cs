@@ -5,6 +5,7 @@ using RaftKv.Engine.Wal.Log;
 using RaftKv.Engine.Wal.Write;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Wal;
 
@@ -68,8 +69,7 @@ public abstract class WalFixture
     protected sealed class Recorder : IWalCompletion
     {
         /// <summary>Maximum time for which a test waits for another thread.</summary>
-        private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
-
+    
         private int _awaited;
 
         public List<(WalBatch Batch, Exception? Failure)> Results { get; } = [];

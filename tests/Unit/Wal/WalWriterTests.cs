@@ -10,15 +10,13 @@ using RaftKv.Engine.Wal.Write;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Wal;
 
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class WalWriterTests : WalFixture
 {
-    /// <summary>Maximum time for which a test blocks a thread.</summary>
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
-
     [Fact]
     public void Posted_batches_share_one_sync_and_complete_in_order()
     {
@@ -149,7 +147,7 @@ public sealed class WalWriterTests : WalFixture
         // A new leader replaces the entries from index 5 on.
         writer.Post(Entries(1, 5, 5, term: 2), recorder);
         // The log's thread may not have released the log yet. It then wakes the shard, which calls again.
-        Assert.True(SpinWait.SpinUntil(StartAndCheck, Patience));
+        Wait.Until(StartAndCheck);
         Assert.Null(recorder.Await());
         Assert.Null(recorder.Await());
 

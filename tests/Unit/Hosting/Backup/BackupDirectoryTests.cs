@@ -5,6 +5,7 @@ using RaftKv.Hosting.Backup;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Backup;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting.Backup;
 
@@ -12,8 +13,6 @@ namespace RaftKv.Tests.Unit.Hosting.Backup;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class BackupDirectoryTests : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-
     private readonly string _home = Directory.CreateTempSubdirectory("raftkv-backups-").FullName;
     private readonly SteppedTime _clock = new(DateTimeOffset.UnixEpoch.AddYears(56));
 

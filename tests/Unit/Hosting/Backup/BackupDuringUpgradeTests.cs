@@ -1,3 +1,4 @@
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
@@ -12,6 +13,7 @@ namespace RaftKv.Tests.Unit.Hosting.Backup;
 
 /// <summary>Backups through a node that knows of feature level 2, while the groups have that level or the next one.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class BackupDuringUpgradeTests
 {
     /// <summary>Position of the keyspace in a ReadCut for a first page.</summary>
@@ -39,7 +41,7 @@ public sealed class BackupDuringUpgradeTests
         await using var second = await cuts.OpenAsync(default);
         Assert.True(await second.AddToAsync(copy, 0, new(first)));
         Assert.Equal([new("k", "1")], copy);
-        Assert.Equal(2, new ClusterBackup(cuts, 1, null, TimeProvider.System).Describe(second).Needs);
+        Assert.Equal(2, new ClusterBackup(cuts, 1, null, Ambient.Time).Describe(second).Needs);
         Assert.Null(await second.SummarizeAsync(0, default));
     }
 
@@ -55,7 +57,7 @@ public sealed class BackupDuringUpgradeTests
                 TransferredRecords.WriteRemoved(result, wrong.Key);
         });
         await using var cut = await cuts.OpenAsync(default);
-        Assert.Equal(3, new ClusterBackup(cuts, 1, null, TimeProvider.System).Describe(cut).Needs);
+        Assert.Equal(3, new ClusterBackup(cuts, 1, null, Ambient.Time).Describe(cut).Needs);
         Assert.Equal(1, (await cut.SummarizeAsync(0, default))?.Keys);
 
         foreach (var (keyspace, key) in new[] { (Keyspace.User, 'a'), (Keyspace.User, 'k'), (Keyspace.Elements, 'z') })
@@ -71,7 +73,7 @@ public sealed class BackupDuringUpgradeTests
         var cluster = await MemoryCluster.StartAsync(1, o => (o.Groups, o.ManualUpgrade) = (1, true));
         var runtime = cluster.Nodes[0].Node.Runtime;
         runtime.SetFeatureLevel(level);
-        Assert.True(SpinWait.SpinUntil(() => runtime.Views.All(v => v.FeatureLevel == level), TimeSpan.FromSeconds(30)));
+        await Wait.UntilAsync(() => runtime.Views.All(v => v.FeatureLevel == level));
         return cluster;
     }
 

@@ -1,5 +1,5 @@
-using System.Diagnostics;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Tests.Harness;
@@ -10,6 +10,7 @@ namespace RaftKv.Tests.Unit.Hosting.Backup;
 
 /// <summary>Backups of whole clusters in memory, and restores of them.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class BackupOfClusterTests
 {
     [Fact]
@@ -25,8 +26,8 @@ public sealed class BackupOfClusterTests
         await using var cluster = await MemoryCluster.StartAsync(1, o => o.Groups = 2);
         var node = cluster.Nodes[0].Node;
         await node.RestoreAsync(new MemoryStream(await backup.WriteAsync()), new RestoreOptions());
-        for (var began = Stopwatch.GetTimestamp(); (await node.Tenants.DescribeAsync("orders")).Groups.Count < 4; await Task.Yield())
-            Assert.True(Stopwatch.GetElapsedTime(began) < TimeSpan.FromSeconds(60), "the tenant does not get its other partitions");
+        for (var began = Ambient.Time.GetTimestamp(); (await node.Tenants.DescribeAsync("orders")).Groups.Count < 4; await Wait.PauseAsync())
+            Assert.True(Ambient.Time.GetElapsedTime(began) < TimeSpan.FromSeconds(60), "the tenant does not get its other partitions");
         Assert.Equal(100, (await node.Tenants.DescribeAsync("orders")).Keys);
     }
 

@@ -3,6 +3,7 @@ using System.Text.Json;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
@@ -18,6 +19,7 @@ using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Unit.State;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 using static RaftKv.Tests.Unit.State.HashDriver;
 using MemoryCluster = RaftKv.Testing.TestCluster;
 
@@ -25,11 +27,10 @@ namespace RaftKv.Tests.Unit.Hosting.Backup;
 
 /// <summary>Hashes on their way from a cluster through a chain of backups into another cluster.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class BackupOfHashesTests
 {
     private const string Home = "/backups";
-
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
     private readonly SimulatedFileSystem _files = new(Home);
     private (Guid Id, EarlierCut Cut)? _last;
@@ -304,7 +305,7 @@ public sealed class BackupOfHashesTests
         var transaction = PendingOperation<string?>.Rent();
         (transaction.Kind, transaction.Deadline) = (OperationKind.Write, node.Runtime.Now + (Patience.Ticks * TimeSpan.NanosecondsPerTick));
         batch(transaction.Command);
-        transaction.AddressTransaction(new TenantRouters(coordinator, TimeProvider.System).Of("shop"));
+        transaction.AddressTransaction(new TenantRouters(coordinator, Ambient.Time).Of("shop"));
         var ended = transaction.RunAsync(coordinator, o => o.Status == OperationStatus.Completed ? $"{StatusOf(o)}" : o.Reason, default).AsTask();
         await Task.WhenAny(hasVoted.Task, ended);
         if (ended.IsCompleted)
@@ -330,7 +331,7 @@ public sealed class BackupOfHashesTests
         var summary = default(BackupSummary);
         await BackupFiles.CreateAsync(_files, Home, async stream =>
         {
-            (summary, _) = await new CutWriter(cut, TimeProvider.System) { Since = _last?.Cut }.WriteAsync(stream, header, null, default);
+            (summary, _) = await new CutWriter(cut, Ambient.Time) { Since = _last?.Cut }.WriteAsync(stream, header, null, default);
             return header;
         });
         cut.KeepKeys(instead: 0);

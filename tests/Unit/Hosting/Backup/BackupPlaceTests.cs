@@ -11,7 +11,7 @@ using RaftKv.Tests.Harness.Backup;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Unit.Server.Cli;
 using Xunit;
-using MemoryCluster = RaftKv.Testing.TestCluster;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting.Backup;
 
@@ -19,8 +19,6 @@ namespace RaftKv.Tests.Unit.Hosting.Backup;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class BackupPlaceTests(ObjectServers servers) : IClassFixture<ObjectServers>
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
-
     [SkippableTheory]
     [InlineData(ObjectServer.S3)]
     [InlineData(ObjectServer.Azure)]
@@ -109,7 +107,7 @@ public sealed class BackupPlaceTests(ObjectServers servers) : IClassFixture<Obje
     {
         var (server, key) = (await servers.GetAsync(scheme), MasterKey.CreateText());
         var url = server.UrlOf("shop/");
-        await using var lost = await MemoryCluster.StartAsync(1, o => Configure(o, null));
+        await using var lost = await PatientCluster.StartAsync(1, o => Configure(o, null));
         await lost.Tenant.PutAsync("k", "early");
         var early = await lost.Nodes[0].Node.BackupAsync(url);
         await lost.Tenant.PutAsync("k", "late");
@@ -120,7 +118,7 @@ public sealed class BackupPlaceTests(ObjectServers servers) : IClassFixture<Obje
             $"\"$0\" backup verify {url}", [.. server.Variables.Select(v => (v.Key, v.Value)), (MasterKeyVariable.Name, key)]);
         Assert.True(code == 0, text);
 
-        await using var fresh = await MemoryCluster.StartAsync(1, o => Configure(o, url));
+        await using var fresh = await PatientCluster.StartAsync(1, o => Configure(o, url));
         var node = fresh.Nodes[0].Node;
         await node.RestoreAsync(url, new() { At = early.Time, Tenants = ["default"], As = "by-time" });
         await node.RestoreAsync(early.File!, new() { Tenants = ["default"], As = "by-name" });
@@ -160,7 +158,7 @@ public sealed class BackupPlaceTests(ObjectServers servers) : IClassFixture<Obje
             BeforeRequest = (request, token) =>
                 request == "PutAsync" && hanging.TrySetResult() ? new TaskCompletionSource().Task.WaitAsync(token) : Task.CompletedTask,
         };
-        await using var cluster = await MemoryCluster.StartAsync(1, o => (o.ArchiveDirectory, o.BackupStores) = ("s3://b", [objects.Store]));
+        await using var cluster = await PatientCluster.StartAsync(1, o => (o.ArchiveDirectory, o.BackupStores) = ("s3://b", [objects.Store]));
         await hanging.Task.WaitAsync(Patience);
         for (var i = 0; i < 20; i++)
             await cluster.Tenant.PutAsync("k", $"{i}");

@@ -10,16 +10,16 @@ using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 using MemoryCluster = RaftKv.Testing.TestCluster;
 
 namespace RaftKv.Tests.Unit.Hosting.Backup;
 
 /// <summary>Cuts through all groups of clusters in memory.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class ClusterCutTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
-
     [Fact]
     public async Task A_cut_keeps_its_records_while_clients_go_on()
     {
@@ -165,6 +165,7 @@ public sealed class ClusterCutTests
     [Theory]
     [InlineData(10)]
     [InlineData(CommandLimits.KeyCeiling)]
+    [Trait(Timing.Name, Timing.Real)]
     public async Task Each_cut_has_whole_transactions(int keyLength)
     {
         var keys = Enumerable.Range(0, 6).Select(i => $"account {i}".PadRight(keyLength)).ToList();

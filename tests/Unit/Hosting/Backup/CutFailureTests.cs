@@ -10,6 +10,7 @@ namespace RaftKv.Tests.Unit.Hosting.Backup;
 
 /// <summary>Cuts while nodes stop, groups change and partitions move.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class CutFailureTests
 {
     private const int Keys = 200;
@@ -63,8 +64,7 @@ public sealed class CutFailureTests
         async Task RemoveAsync()
         {
             await node.Groups.RemoveAsync(added);
-            while (node.Runtime.Groups.Find(added) is not null)
-                await Task.Yield();
+            await Wait.UntilAsync(() => node.Runtime.Groups.Find(added) is null);
         }
     }
 
@@ -118,11 +118,9 @@ public sealed class CutFailureTests
         var changes = Task.Run(async () =>
         {
             await node.Tenants.AlterAsync("orders", s => s with { Partitions = 6 });
-            while ((await node.Tenants.DescribeAsync("orders")).Groups.Count < 6)
-                await Task.Yield();
+            await Wait.UntilAsync(async () => (await node.Tenants.DescribeAsync("orders")).Groups.Count >= 6);
             var added = await node.Groups.AddAsync(weight: 100);
-            while ((await node.Groups.DescribeAsync(added)).Partitions is null or 0)
-                await Task.Yield();
+            await Wait.UntilAsync(async () => (await node.Groups.DescribeAsync(added)).Partitions > 0);
             await node.Groups.RemoveAsync(added);
         });
         var cuts = 0;

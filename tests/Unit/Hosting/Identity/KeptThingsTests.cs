@@ -11,7 +11,6 @@ using RaftKv.Hosting.Watches;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
-using static RaftKv.Tests.Unit.Hosting.NodeWaits;
 
 namespace RaftKv.Tests.Unit.Hosting.Identity;
 
@@ -105,10 +104,10 @@ public sealed class KeptThingsTests
             builder.Configuration.AddRaftKv("settings:", site.Name);
             builder.Services.AddRaftKvClient(client);
         })).GetRequiredService<IConfiguration>();
-        await UntilAsync(() => settings[era] is not null);
+        await Wait.UntilAsync(() => settings[era] is not null);
         return async () =>
         {
-            await UntilAsync(() => settings["new"] is not null || client.Executor.Describe().IsReplaced);
+            await Wait.UntilAsync(() => settings["new"] is not null || client.Executor.Describe().IsReplaced);
             Assert.NotEqual(settings["old"], settings["new"]);
             return settings["new"] is not null;
         };

@@ -13,6 +13,7 @@ namespace RaftKv.Tests.Unit.Hosting.Identity;
 
 /// <summary>A cluster that is created again with the same settings differs from the lost one.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class RebuiltClusterTests
 {
     [Theory]
@@ -24,7 +25,7 @@ public sealed class RebuiltClusterTests
         var client = site.Connect(isTokenLost ? await site.Node.Tenants.CreateTokenAsync("shop") : null);
         var held = await client.Tenant.LockAsync("job", new() { TimeToLive = TimeSpan.FromHours(1) });
         await site.UndergoAsync(Reuse.Recovery);
-        await NodeWaits.UntilAsync(() => held.Lost.IsCancellationRequested);
+        await Wait.UntilAsync(() => held.Lost.IsCancellationRequested);
 
         var refusal = await Assert.ThrowsAsync<UnavailableException>(() => client.Tenant.PutAsync("k", "").AsTask());
         var health = await new ClientHealthCheck(client, []).CheckHealthAsync(new());
@@ -116,20 +117,19 @@ public sealed class RebuiltClusterTests
         // The cluster that answers first becomes the client's own.
         await other.Nodes[1].KillAsync();
         var client = one.CreateClient(new TestDialler([one.Nodes[0], other.Nodes[1]]), null);
-        await NodeWaits.UntilAsync(() => client.IsConnected);
+        await Wait.UntilAsync(() => client.IsConnected);
         await other.Nodes[1].RestartAsync();
-        Assert.True(SpinWait.SpinUntil(
-            () => client.Executor.Describe() is (true, _, var nodes) && nodes.Contains(PortRefusal.OtherCluster.Reason, StringComparison.Ordinal),
-            TimeSpan.FromMinutes(1)));
+        await Wait.UntilAsync(
+            () => client.Executor.Describe() is (true, _, var nodes) && nodes.Contains(PortRefusal.OtherCluster.Reason, StringComparison.Ordinal));
         Assert.Equal(HealthStatus.Healthy, (await new ClientHealthCheck(client, []).CheckHealthAsync(new())).Status);
 
         // The restart makes the client hear from its own cluster after the other one.
         await one.Nodes[0].KillAsync();
-        await NodeWaits.UntilAsync(() => !client.IsConnected);
+        await Wait.UntilAsync(() => !client.IsConnected);
         await one.Nodes[0].RestartAsync();
-        await NodeWaits.UntilAsync(() => client.IsConnected);
+        await Wait.UntilAsync(() => client.IsConnected);
         await one.Nodes[0].KillAsync();
-        await NodeWaits.UntilAsync(() => !client.IsConnected);
+        await Wait.UntilAsync(() => !client.IsConnected);
         Assert.False(client.Executor.Describe().IsReplaced);
     }
 }

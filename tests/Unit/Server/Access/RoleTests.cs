@@ -204,7 +204,7 @@ public sealed class RoleTests
             // The first request for another database creates it, also that of a client that can only read. So those of the words below exist.
             while (reply.Length == 0)
             {
-                await Task.Yield();
+                await Wait.PauseAsync();
                 reply = other.Received();
             }
 

@@ -291,7 +291,7 @@ public sealed class TokenTests : IDisposable
         var reply = client.Do(words);
         while (reply.Length == 0)
         {
-            await Task.Yield();
+            await Wait.PauseAsync();
             reply = client.Received();
         }
 

@@ -73,7 +73,7 @@ public sealed class AuditTrailTests
         Assert.Null(ReadOutcome());
         action.End("204");
         // A pool thread submits the outcome if it has not seen the first write end yet.
-        Assert.True(SpinWait.SpinUntil(() => ReadOutcome() == "204", TimeSpan.FromMinutes(1)));
+        Wait.Until(() => ReadOutcome() == "204");
 
         string? ReadOutcome()
         {

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Server.Cli;
 
@@ -8,8 +9,6 @@ namespace RaftKv.Tests.Unit.Server.Cli;
 /// </summary>
 internal static class BuiltProgram
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-
     /// <summary>Path of the program that was built with the tests, or of the published one that RAFTKV_SERVER names.</summary>
     public static string Path { get; } =
         Environment.GetEnvironmentVariable("RAFTKV_SERVER") ?? System.IO.Path.Combine(AppContext.BaseDirectory, "raftkv");

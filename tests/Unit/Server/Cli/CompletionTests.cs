@@ -34,7 +34,7 @@ public class CompletionTests
         {
             var text = "";
             // The program suggests nothing if its request takes a second. Any other result counts.
-            await Hosting.NodeWaits.UntilAsync(async () =>
+            await Wait.UntilAsync(async () =>
             {
                 var watch = Stopwatch.StartNew();
                 (_, text) = await BuiltProgram.RunAsync($"\"$0\" '[suggest]' '{string.Format(null, line, node.Endpoint)}'");

@@ -4,6 +4,7 @@ using System.Text;
 using RaftKv.Server.Cli;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Server.Cli;
 
@@ -14,8 +15,6 @@ public sealed class RemoteLockTests : IDisposable
     private const string Held = """{"isHeld":true,"isWaiting":false,"fencingToken":7,"holder":"me","heldSince":null}""";
 
     private const string NotFree = """{"isHeld":false,"isWaiting":false,"fencingToken":0,"holder":"other","heldSince":null}""";
-
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
 
     private readonly TcpListener _node = new(IPAddress.Loopback, 0);
 

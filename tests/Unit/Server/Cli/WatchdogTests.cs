@@ -1,6 +1,7 @@
 using RaftKv.Server.Cli.Processes;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Server.Cli;
 
@@ -8,8 +9,6 @@ namespace RaftKv.Tests.Unit.Server.Cli;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class WatchdogTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-
     private readonly string _marker = $"test-{Guid.NewGuid():N}";
 
     [SkippableFact]

@@ -10,6 +10,7 @@ namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>Sentences on the state of the cluster.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
 public class ClusterSummaryTests
 {
     private static readonly ReadinessDescription Ready = new("n1", true, null, []);

@@ -50,7 +50,7 @@ public sealed class HttpLoginTests : IDisposable
         while (!closed.IsCompleted || clock.HasTimers)
         {
             clock.Tick();
-            await Task.Yield();
+            await Wait.PauseAsync();
         }
 
         Assert.Equal(["", ""], await closed);

@@ -9,7 +9,6 @@ using RaftKv.Engine.Budgets;
 using RaftKv.Hosting;
 using RaftKv.Tests.Harness;
 using Xunit;
-using static RaftKv.Tests.Unit.Hosting.NodeWaits;
 
 namespace RaftKv.Tests.Unit.Server.Http;
 
@@ -36,10 +35,10 @@ public sealed class KeyApiTests : IAsyncLifetime
         Assert.True(all.TryGrow(account.Limit));
         using var stalled = await _node.ConnectAsync(
             $"PUT {Keys}/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000000\r\n\r\n{new string('v', 100_000)}");
-        await UntilAsync(() => account.ExemptTenant == "orders");
+        await Wait.UntilAsync(() => account.ExemptTenant == "orders");
         using var other = account.Begin("other");
         Assert.False(other.GrowOrWait(2 * account.Limit, static () => { }));
-        await UntilAsync(() => other.Bytes > 0);
+        await Wait.UntilAsync(() => other.Bytes > 0);
     }
 
     [Fact]

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting.Cluster;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Http;
@@ -43,8 +44,7 @@ public class LiveFeedTests
             await using (var viewer = _feed.ReadAsync(default).GetAsyncEnumerator())
                 Assert.True(await viewer.MoveNextAsync());
             _clock.Tick();
-            while (_clock.HasTimers)
-                await Task.Yield();
+            await Wait.UntilAsync(() => !_clock.HasTimers);
             Assert.Equal(visit, _descriptions);
         }
     }

@@ -91,7 +91,7 @@ public sealed class LoadExchangeTests : IDisposable
             while (_clock.HasTimers || _first.Metrics.Requests.MeasuresRequests || _second.Metrics.Requests.MeasuresRequests)
             {
                 _clock.Tick();
-                await Task.Yield();
+                await Wait.PauseAsync();
             }
         }
     }
@@ -119,7 +119,7 @@ public sealed class LoadExchangeTests : IDisposable
             var load = (node ?? _first).Exchange.Read();
             if (isExpected(load))
                 return load;
-            await Task.Yield();
+            await Wait.PauseAsync();
         }
     }
 

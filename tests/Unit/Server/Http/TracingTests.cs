@@ -24,14 +24,12 @@ namespace RaftKv.Tests.Unit.Server.Http;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class TracingTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
-
     [Fact]
     public async Task A_write_has_a_span_at_its_caller_and_one_at_the_leader()
     {
         await using var cluster = new TestCluster(3);
         await cluster.StartAllAsync();
-        Assert.True(SpinWait.SpinUntil(() => cluster.Nodes.All(n => n!.Runtime.Views.All(v => v.FeatureLevel == FeatureLevel.Current)), Patience));
+        await Wait.UntilAsync(() => cluster.Nodes.All(n => n!.Runtime.Views.All(v => v.FeatureLevel == FeatureLevel.Current)));
         var group = cluster[0].DefaultTenant.Client.RouteOf("secret"u8).Group;
         var follower = cluster.Nodes.First(n => n!.Runtime.Views[(int)group] is { HasReplica: true, Leader: not 0 } view
             && view.Leader != (ulong)n.Options.Members.ToList().FindIndex(m => m.Name == n.Name) + 1)!;
@@ -124,7 +122,7 @@ public sealed class TracingTests
         using var value = new StringContent("value");
         using var answer = await http.PutAsync(new Uri("/v1/tenants/traced/keys/secret", UriKind.Relative), value);
         Assert.Equal(HttpStatusCode.NoContent, answer.StatusCode);
-        Assert.True(SpinWait.SpinUntil(() => trace.Ended.Count == 3, Patience));
+        await Wait.UntilAsync(() => trace.Ended.Count == 3);
         var spans = trace.Ended.OrderBy(s => s.OperationName != "replicate").ToList();
         var (leader, call, request) = (spans[0], spans[1], spans[2]);
         Assert.Equal("PUT /v1/tenants/{name}/keys/{**key}", request.OperationName);
@@ -137,7 +135,7 @@ public sealed class TracingTests
         using var replies = new StreamReader(redis.GetStream());
         for (var i = 0; i < 3; i++)
             await replies.ReadLineAsync();
-        Assert.True(SpinWait.SpinUntil(() => Appends().Count == 2, Patience));
+        await Wait.UntilAsync(() => Appends().Count == 2);
         Assert.Equal([null, "ERR"], Appends().Select(s => s.GetTagItem("error.type")));
         Assert.Equal(default, Appends()[0].ParentSpanId);
         await app.StopAsync();

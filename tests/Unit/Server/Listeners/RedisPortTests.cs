@@ -26,6 +26,7 @@ using RaftKv.Tests.Unit.Callbacks;
 using RaftKv.Tests.Unit.Hosting;
 using StackExchange.Redis;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 using TestCluster = RaftKv.Testing.TestCluster;
 
 namespace RaftKv.Tests.Unit.Server.Listeners;
@@ -38,8 +39,6 @@ public sealed class RedisPortTests : IDisposable
 
     /// <summary>Ends each message of SignalR's JSON protocol.</summary>
     private const char Separator = '\u001e';
-
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
 
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-test-").FullName;
 

@@ -165,8 +165,7 @@ public sealed class ServerHostTests
         await busy.SendAsync(Encoding.ASCII.GetBytes("PING\r\nSET a 1\r\n"));
         Assert.Equal("+PONG\r\n", await ReceiveAsync(busy, 7));
         // If the first command was slow, other clients are served before the second.
-        while (executor.Waiting == 0)
-            await Task.Yield();
+        await Wait.UntilAsync(() => executor.Waiting != 0);
         var stopping = app.StopAsync();
         Assert.Equal("", await ReceiveAsync(idle, 1));
         Assert.False(stopping.IsCompleted);

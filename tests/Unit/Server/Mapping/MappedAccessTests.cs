@@ -26,7 +26,7 @@ public sealed class MappedAccessTests : IAsyncLifetime
 
     private TestNode Node => _cluster.Nodes[0];
 
-    public async Task InitializeAsync() => _cluster = await TestCluster.StartAsync();
+    public async Task InitializeAsync() => _cluster = await PatientCluster.StartAsync();
 
     public Task DisposeAsync() => _cluster.DisposeAsync().AsTask();
 

@@ -29,7 +29,7 @@ public sealed class MappedApplicationTests : IAsyncLifetime
 
     private TestNode Node => _cluster.Nodes[0];
 
-    public async Task InitializeAsync() => _cluster = await TestCluster.StartAsync();
+    public async Task InitializeAsync() => _cluster = await PatientCluster.StartAsync();
 
     public Task DisposeAsync() => _cluster.DisposeAsync().AsTask();
 
@@ -164,7 +164,7 @@ public sealed class MappedApplicationTests : IAsyncLifetime
     [Fact]
     public async Task Two_applications_in_a_process_serve_their_own_nodes()
     {
-        await using var other = await TestCluster.StartAsync();
+        await using var other = await PatientCluster.StartAsync();
         await using var first = await StartAsync(Node, Open);
         await using var second = await StartAsync(other.Nodes[0], Open);
         await first.SendAsync($"PUT /raftkv{Keys}/k v");

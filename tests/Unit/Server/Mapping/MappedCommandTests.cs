@@ -4,7 +4,6 @@ using Microsoft.AspNetCore.Http;
 using RaftKv.AspNetCore;
 using RaftKv.Server.Cli;
 using RaftKv.Server.Listeners;
-using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Cli;
 using Xunit;
@@ -42,7 +41,7 @@ public sealed class MappedCommandTests : IDisposable
     {
         using var authority = new TestCertificates();
         await File.WriteAllTextAsync(Path.Combine(_directory, "authority.pem"), authority.RootPem);
-        await using var cluster = await TestCluster.StartAsync();
+        await using var cluster = await PatientCluster.StartAsync();
         await using var web = await StartAsync(cluster.Nodes[0], app =>
         {
             app.MapRaftKv("/raftkv").RequireAuthorization(Operators).AllowTokens(Token);

@@ -18,7 +18,7 @@ public sealed class MappedConsoleTests(Browser browser) : IClassFixture<Browser>
     [BrowserFact]
     public async Task A_shared_address_opens_its_key_and_the_page_shows_the_locks_and_the_load_of_all_instances()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await PatientCluster.StartAsync(3);
         await using var web = await MappedApplication.StartAsync(cluster.Nodes[0],
             app => app.MapGroup("/ops").MapRaftKv("/raftkv").RequireAuthorization(MappedApplication.Operators),
             builder => builder.Services.AddRaftKvSchedule("reports", "0 3 * * *", "UTC", (_, _, _) => Task.CompletedTask));

@@ -3,7 +3,6 @@ using Microsoft.AspNetCore.Authentication.Cookies;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using RaftKv.AspNetCore;
-using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Http;
 using Xunit;
@@ -18,7 +17,7 @@ public sealed class MappedLoginTests(Browser browser) : IClassFixture<Browser>
     [BrowserFact]
     public async Task The_console_names_its_user_and_goes_to_the_login_page_when_the_login_has_ended()
     {
-        await using var cluster = await TestCluster.StartAsync();
+        await using var cluster = await PatientCluster.StartAsync();
         await using var web = await MappedApplication.StartAsync(cluster.Nodes[0], app =>
         {
             app.MapGet("/Account/Login", () => "sign in");
@@ -36,7 +35,7 @@ public sealed class MappedLoginTests(Browser browser) : IClassFixture<Browser>
     public async Task The_console_renews_its_stream_unnoticed_and_takes_a_redirect_for_the_end_of_the_login()
     {
         var clock = new ManualClock();
-        await using var cluster = await TestCluster.StartAsync();
+        await using var cluster = await PatientCluster.StartAsync();
         await using var web = await MappedApplication.StartAsync(cluster.Nodes[0], app =>
         {
             app.MapGet("/Account/Login", () => "sign in");

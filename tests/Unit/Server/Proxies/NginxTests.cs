@@ -7,7 +7,6 @@ using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Ports;
 using RaftKv.Server.Cli;
-using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Cli;
 using RaftKv.Tests.Unit.Server.Http;
@@ -30,7 +29,7 @@ public sealed class NginxTests(Browser browser) : IClassFixture<Browser>, IDispo
     [SkippableFact]
     public async Task Commands_act_on_the_typed_name_although_the_proxy_shortens_paths()
     {
-        await using var cluster = await TestCluster.StartAsync();
+        await using var cluster = await PatientCluster.StartAsync();
         await using var web = await MappedApplication.StartAsync(cluster.Nodes[0], app => app.MapRaftKv("/raftkv").AllowAnonymous());
         await using var nginx = await Nginx.StartAsync(Nginx.CarelessBlock(), new(web.Origin));
         await cluster.Nodes[0].Node.Tenants.CreateAsync("orders");
@@ -67,7 +66,7 @@ public sealed class NginxTests(Browser browser) : IClassFixture<Browser>, IDispo
     [SkippableFact]
     public async Task The_block_of_the_guide_passes_a_long_restore_and_the_default_limit_is_named()
     {
-        await using var cluster = await TestCluster.StartAsync();
+        await using var cluster = await PatientCluster.StartAsync();
         await using var web = await MappedApplication.StartAsync(cluster.Nodes[0],
             app => app.MapRaftKv("/raftkv").AllowTokens(MappedApplication.Token));
         await using var guide = await Nginx.StartAsync(Nginx.GuideBlock, new(web.Origin));
@@ -138,7 +137,7 @@ public sealed class NginxTests(Browser browser) : IClassFixture<Browser>, IDispo
         var (block, prefix) = careless is null ? (Nginx.GuideBlock, "/") : (Nginx.CarelessBlock(careless, hasTls), "/ops/");
         await using var node = await HttpNode.StartAsync(RequireToken);
         await SaveAsync(node.Address, prefix, node.Tenants.Open("default"));
-        await using var cluster = await TestCluster.StartAsync();
+        await using var cluster = await PatientCluster.StartAsync();
         await using var web = await MappedApplication.StartAsync(cluster.Nodes[0], app => app.MapRaftKv("/raftkv").AllowTokens(ReadToken()));
         await SaveAsync(new(web.Origin), $"{prefix}raftkv/", cluster.Nodes[0].Tenant);
 

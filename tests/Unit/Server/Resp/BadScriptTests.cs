@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Budgets;
 using RaftKv.Engine.State;
@@ -59,7 +58,7 @@ public sealed class BadScriptTests
         })
         { LongestWait = Timeout.InfiniteTimeSpan };
         var reply = client.Do("EVAL", source.PadRight(length), "0");
-        await UntilAsync(() => (reply += client.Received()).EndsWith('\n'));
+        await Wait.UntilAsync(() => (reply += client.Received()).EndsWith('\n'));
         Assert.True(waits ? reserved > 5 << 20 : reserved == 0, $"{reserved} bytes were reserved");
     }
 
@@ -77,7 +76,7 @@ public sealed class BadScriptTests
             Assert.StartsWith("-OOM", await ReceiveAsync(suspect, suspect.Do("EVAL", Excessive, "0")), StringComparison.Ordinal);
         // The first job holds the lane until its commit is applied.
         fixture.Connect().Do("EVAL", Long, "0");
-        await UntilAsync(() => fixture.Executor.Waiting == 1);
+        await Wait.UntilAsync(() => fixture.Executor.Waiting == 1);
         var (lane, honest) = (lanes.FindLongLane(session.ChannelScope)!, fixture.Connect());
         var script = $"if ARGV[1] == 'bad' then {Excessive} end {Long}";
         await EnqueueAsync(1, fixture.Connect(), script, "bad");
@@ -89,12 +88,12 @@ public sealed class BadScriptTests
         Task EnqueueAsync(int place, RespFixture.Client client, string source, string argument = "good")
         {
             client.Do("EVAL", source, "0", argument);
-            return UntilAsync(() => lanes.Peek(lane, place) is not null);
+            return Wait.UntilAsync(() => lanes.Peek(lane, place) is not null);
         }
 
         async Task<string> ReceiveAsync(RespFixture.Client client, string reply = "")
         {
-            await UntilAsync(() =>
+            await Wait.UntilAsync(() =>
             {
                 fixture.Executor.Turn();
                 return (reply += client.Received()).EndsWith('\n');
@@ -103,9 +102,4 @@ public sealed class BadScriptTests
         }
     }
 
-    private static async Task UntilAsync(Func<bool> isDone)
-    {
-        for (var began = Stopwatch.GetTimestamp(); !isDone(); await Task.Yield())
-            Assert.True(Stopwatch.GetElapsedTime(began) < TimeSpan.FromMinutes(1), "the script makes no progress");
-    }
 }

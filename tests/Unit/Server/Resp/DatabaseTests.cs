@@ -96,9 +96,9 @@ public sealed class DatabaseTests : IDisposable
 
         var client = fixture.Connect();
         var replies = client.Send("SELECT 3\r\nSET k 1\r\nSET k 2\r\nGET k\r\n");
-        await NodeWaits.UntilAsync(() => Turn() && hasArrived);
+        await Wait.UntilAsync(() => Turn() && hasArrived);
         fixture.ApplyFirst(partition.Route, into => SetPartitionCommand.Encode(into, default));
-        await NodeWaits.UntilAsync(() => Turn() && (replies += client.Received()).Contains('$', StringComparison.Ordinal));
+        await Wait.UntilAsync(() => Turn() && (replies += client.Received()).Contains('$', StringComparison.Ordinal));
         Assert.Equal("+OK\r\n+OK\r\n+OK\r\n$1\r\n2\r\n", replies);
 
         bool Turn()

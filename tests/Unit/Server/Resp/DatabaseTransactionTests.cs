@@ -52,8 +52,7 @@ public sealed class DatabaseTransactionTests
         async Task<uint> FindAsync(IKeyRouter keys)
         {
             await new RaftKv.Hosting.Tenant(node.Executor, keys, new(), TimeSpan.FromSeconds(30)).GetAsync("k");
-            while (keys.RouteOfPartition(0) == PartitionRoute.Unknown)
-                await Task.Yield();
+            await Wait.UntilAsync(() => keys.RouteOfPartition(0) != PartitionRoute.Unknown);
             return keys.RouteOfPartition(0).Group;
         }
     }

@@ -9,6 +9,7 @@ using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Architecture;
 using RaftKv.Tests.Unit.Hosting;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Server.Resp;
 
@@ -54,8 +55,6 @@ public sealed class ImportFromRedisTests : IDisposable
         select 3
         lrange list 0 -1
         """;
-
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
 
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-test-").FullName;
 

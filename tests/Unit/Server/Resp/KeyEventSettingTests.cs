@@ -51,7 +51,7 @@ public sealed class KeyEventSettingTests : IDisposable
     [Fact]
     public async Task Each_node_sends_the_events_of_a_write_through_another_by_its_own_setting()
     {
-        await using var cluster = await RaftKv.Testing.TestCluster.StartAsync(3, static options => options.Groups = 1);
+        await using var cluster = await PatientCluster.StartAsync(3, static options => options.Groups = 1);
         using var writer = Connect(0, new ChannelHub(static _ => { }));
         using var plain = Connect(1, new ChannelHub(static _ => { }));
         using var enabled = Connect(2, CreateHub("EAn"));

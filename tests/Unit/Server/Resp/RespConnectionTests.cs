@@ -189,8 +189,7 @@ public sealed class RespConnectionTests
         await client.ReceiveAsync(5);
         client.Write(Encoding.Latin1.GetBytes(Encode("GET", "a") + "*1\r\nx\r\n"));
         // The pump may still be finishing the last reply, and then runs the connection again.
-        while (fixture.Executor.Waiting == 0)
-            await Task.Yield();
+        await Wait.UntilAsync(() => fixture.Executor.Waiting != 0);
         fixture.Executor.Turn();
         Assert.Contains("x\r\n-ERR Protocol error", await client.ReceiveAsync(20_030), StringComparison.Ordinal);
     }

@@ -184,7 +184,7 @@ internal sealed class RespFixture : IDisposable
         public async Task<string> DoAsync(params string[] arguments)
         {
             var reply = Do(arguments) is { Length: > 0 } atOnce ? atOnce : await ReceiveAsync(1).WaitAsync(TimeSpan.FromMinutes(1));
-            await NodeWaits.UntilAsync(() => !_connection.IsRunning);
+            await Wait.UntilAsync(() => !_connection.IsRunning);
             return reply;
         }
 

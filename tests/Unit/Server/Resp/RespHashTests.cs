@@ -281,7 +281,7 @@ public sealed class RespHashTests : IDisposable
         await using var cluster = new TestCluster(1, static options => options.ManualUpgrade = true);
         var node = await cluster.StartAsync(0);
         node.Runtime.SetFeatureLevel(3);
-        Assert.True(SpinWait.SpinUntil(() => node.Runtime.Views.All(v => v.FeatureLevel == 3), TimeSpan.FromSeconds(30)));
+        await Wait.UntilAsync(() => node.Runtime.Views.All(v => v.FeatureLevel == 3));
         await ExpectAtRecordedLevelAsync(node, "HSET h f v", 60_000, ":1\r\n");
         await cluster.StopAsync(0);
         await ExpectAtRecordedLevelAsync(await cluster.StartAsync(0), "OBJECT ENCODING h\r\nMOVE h 1\r\nSELECT 1\r\nHGET h f", 60_000,
@@ -301,7 +301,7 @@ public sealed class RespHashTests : IDisposable
         using var client = new RespFixture.Client(new RespServer(context), 64 << 10);
         // The timeout also limits the login.
         if (tokenOfShop is not null)
-            await NodeWaits.UntilAsync(async () => await client.DoAsync("AUTH", "shop", tokenOfShop) == "+OK\r\n");
+            await Wait.UntilAsync(async () => await client.DoAsync("AUTH", "shop", tokenOfShop) == "+OK\r\n");
         var replies = client.Send(commands + "\r\n");
         while (replies.Length < expected.Length)
             replies += await client.ReceiveAsync(1).WaitAsync(TimeSpan.FromSeconds(20));

@@ -27,7 +27,7 @@ public sealed class RespReadAheadTests
         for (var i = 0; i < 100; i++)
             client.Write(commands);
         var connected = Assert.Single(fixture.Server.Clients);
-        Assert.True(SpinWait.SpinUntil(() => connected.HeldBytes >= Count * 20, TimeSpan.FromSeconds(20)));
+        await Wait.UntilAsync(() => connected.HeldBytes >= Count * 20);
         for (var left = (Count + 1) * 1009; left > 0;)
             left -= (await client.ReceiveAsync(1)).Length;
     }
@@ -64,8 +64,8 @@ public sealed class RespReadAheadTests
         var last = Encode("GET", "a");
         client.Write(Encoding.Latin1.GetBytes(last[..5]));
         var connected = Assert.Single(fixture.Server.Clients);
-        Assert.True(SpinWait.SpinUntil(() => connected.CommandStartedAt is not null, TimeSpan.FromSeconds(20)));
+        Wait.Until(() => connected.CommandStartedAt is not null);
         client.Write(Encoding.Latin1.GetBytes(last[5..] + last + last + last[..5]));
-        Assert.True(SpinWait.SpinUntil(() => connected.CommandStartedAt is null, TimeSpan.FromSeconds(20)));
+        Wait.Until(() => connected.CommandStartedAt is null);
     }
 }

@@ -116,7 +116,7 @@ public sealed class RespSplitTests
         using var tenant = await SplittingTenant.CreateAsync();
         var other = await tenant.ConnectAsync();
         var waiting = RunAsync(await tenant.ConnectAsync(), "BLMOVE @a @b LEFT LEFT 0");
-        await NodeWaits.UntilAsync(async () => (await RunAsync(other, "INFO clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
+        await Wait.UntilAsync(async () => (await RunAsync(other, "INFO clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
         await tenant.DropAsync();
         Assert.Matches("^-ERR .*tenant", await waiting);
     }
@@ -152,7 +152,7 @@ public sealed class RespSplitTests
         using var tenant = await SplittingTenant.CreateAsync();
         var writer = await tenant.ConnectAsync();
         var waiting = RunAsync(await tenant.ConnectAsync(), wait);
-        await NodeWaits.UntilAsync(async () => (await RunAsync(writer, "INFO clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
+        await Wait.UntilAsync(async () => (await RunAsync(writer, "INFO clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
         tenant.Split();
         await RunAsync(writer, write);
         Assert.Equal(Name(expected), await waiting);

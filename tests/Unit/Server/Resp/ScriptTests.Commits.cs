@@ -2,6 +2,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Watches;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;
@@ -163,7 +164,7 @@ public sealed partial class ScriptTests
     private async Task BeginChainAsync(int batches, params string[] commands)
     {
         await QueueAsync(commands);
-        await UntilAsync(() => Executor.Waiting == batches);
+        await Wait.UntilAsync(() => Executor.Waiting == batches);
     }
 
     /// <summary>Lets commands queue behind a script that replies OK, so that one attempt finds them all.</summary>

@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Redis.Scripts;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Resp;
@@ -14,11 +15,11 @@ public sealed partial class ScriptTests
     public async Task A_script_gets_its_reply_before_the_last_script_of_its_attempt_is_committed()
     {
         await SendAheadAsync(Double, Double, Double, Pause, Double);
-        await UntilAsync(() => Executor.Waiting == 3);
+        await Wait.UntilAsync(() => Executor.Waiting == 3);
         Executor.Turn(3);
-        await UntilAsync(() => Executor.Waiting == 2);
+        await Wait.UntilAsync(() => Executor.Waiting == 2);
         var replies = "";
-        await UntilAsync(() => (replies += _client.Received()).EndsWith(":4\r\n", StringComparison.Ordinal));
+        await Wait.UntilAsync(() => (replies += _client.Received()).EndsWith(":4\r\n", StringComparison.Ordinal));
         Assert.Equal("+OK\r\n:2\r\n:4\r\n", replies);
         Assert.Equal(":8 :20000 :16 16", await RunAsync("GET k"));
     }
@@ -30,7 +31,7 @@ public sealed partial class ScriptTests
     public async Task Only_the_scripts_from_a_conflict_on_run_again_when_batches_were_sent_ahead(int appliedBatches, string replies)
     {
         await SendAheadAsync(Double, Double, Double, Pause, Double);
-        await UntilAsync(() => Executor.Waiting == 3);
+        await Wait.UntilAsync(() => Executor.Waiting == 3);
         Executor.Turn(appliedBatches);
         _fixture.Connect().Send("SET k 5\r\n");
         Executor.TurnLast();
@@ -44,7 +45,7 @@ public sealed partial class ScriptTests
     public async Task A_batch_that_fails_behind_returned_scripts_has_its_own_outcome(int batch, OperationStatus status, string replies)
     {
         await SendAheadAsync(Double, Double, Double, Pause);
-        await UntilAsync(() => Executor.Waiting == 3);
+        await Wait.UntilAsync(() => Executor.Waiting == 3);
         var writes = 0;
         Executor.Fault = operation => operation.Kind == OperationKind.Write && ++writes == batch ? (status, "lost") : null;
         Assert.Matches(replies, await RunAsync("GET k"));
@@ -58,7 +59,7 @@ public sealed partial class ScriptTests
         var push = Eval("redis.call('LPUSH', 'list', 'x')");
         await RunAsync("RPUSH list" + string.Concat(Enumerable.Repeat(" x", elements)));
         await SendAheadAsync(push, push, push, Pause, Eval("return redis.call('LLEN', 'list')"), push);
-        await UntilAsync(() => Executor.Waiting == 3);
+        await Wait.UntilAsync(() => Executor.Waiting == 3);
         var writes = 0;
         Executor.Fault = operation =>
         {
@@ -73,7 +74,7 @@ public sealed partial class ScriptTests
     public async Task A_script_with_another_database_does_not_join_the_rest_of_a_chain()
     {
         await SendAheadAsync(Double, Double, Double, Pause, Eval("redis.call('SELECT', 1) redis.call('SET', 'j', 'one')"));
-        await UntilAsync(() => Executor.Waiting == 3);
+        await Wait.UntilAsync(() => Executor.Waiting == 3);
         var links = 0;
         Executor.Fault = operation =>
         {
@@ -89,7 +90,7 @@ public sealed partial class ScriptTests
     public async Task A_conflict_behind_returned_scripts_begins_a_round_with_a_new_timeout()
     {
         await SendAheadAsync(Double, Double, Double, Pause);
-        await UntilAsync(() => Executor.Waiting == 3);
+        await Wait.UntilAsync(() => Executor.Waiting == 3);
         Executor.Turn(1);
         _fixture.Connect().Send("SET k 5\r\n");
         Executor.TurnLast();
@@ -101,11 +102,11 @@ public sealed partial class ScriptTests
     public async Task Scripts_whose_batches_are_sent_are_not_refused_for_lack_of_time()
     {
         await SendAheadAsync(Double, Double, Double, Pause);
-        await UntilAsync(() => Executor.Waiting == 3);
+        await Wait.UntilAsync(() => Executor.Waiting == 3);
         Executor.SkippedTime += _fixture.Server.Context.RequestTimeoutNanoseconds - 1_000_000;
         Executor.TurnLast();
         var replies = "";
-        await UntilAsync(() => (replies += _client.Received()).Contains('-', StringComparison.Ordinal) || Executor.Waiting == 3);
+        await Wait.UntilAsync(() => (replies += _client.Received()).Contains('-', StringComparison.Ordinal) || Executor.Waiting == 3);
         Assert.Equal("+OK\r\n", replies);
         Assert.Equal(":2 :4 :8 :20000 8", await RunAsync("GET k"));
     }
@@ -153,7 +154,7 @@ public sealed partial class ScriptTests
     {
         var renew = Eval("redis.call('SET', 'k', 1, 'PX', 1000) return redis.call('PTTL', 'k')");
         await SendAheadAsync(renew, renew, renew, Pause);
-        await UntilAsync(() => Executor.Waiting > 0);
+        await Wait.UntilAsync(() => Executor.Waiting > 0);
         var kinds = new List<OperationKind>();
         Executor.Fault = operation =>
         {
@@ -168,7 +169,7 @@ public sealed partial class ScriptTests
     public async Task A_request_behind_sent_batches_has_a_short_deadline_and_its_failure_concerns_no_other_script()
     {
         await SendAheadAsync(Double, Double, Double, Pause);
-        await UntilAsync(() => Executor.Waiting == 3);
+        await Wait.UntilAsync(() => Executor.Waiting == 3);
         long? wait = null;
         Executor.Fault = operation =>
         {
@@ -186,7 +187,7 @@ public sealed partial class ScriptTests
     {
         var other = _fixture.Connect();
         await SendAheadAsync(Double, Double, Double, Pause, Double);
-        await UntilAsync(() => Executor.Waiting == 3);
+        await Wait.UntilAsync(() => Executor.Waiting == 3);
         other.Send(Double + "\r\n");
         Executor.Turn(1);
         _fixture.Connect().Send("SET k 5\r\n");

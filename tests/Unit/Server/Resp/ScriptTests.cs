@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
@@ -228,7 +227,7 @@ public sealed partial class ScriptTests : IDisposable
         for (var i = 0; i < 2; i++)
         {
             Executor.TurnLast();
-            await UntilAsync(() => Executor.Waiting == 1);
+            await Wait.UntilAsync(() => Executor.Waiting == 1);
         }
 
         _fixture.Connect().Send("MSET a 2 b 2\r\n");
@@ -247,7 +246,7 @@ public sealed partial class ScriptTests : IDisposable
         for (var i = 0; i < 2; i++)
         {
             Executor.TurnLast();
-            await UntilAsync(() => Executor.Waiting == 1);
+            await Wait.UntilAsync(() => Executor.Waiting == 1);
         }
 
         _fixture.Connect().Send("MSET flag text k x\r\n");
@@ -336,7 +335,7 @@ public sealed partial class ScriptTests : IDisposable
     {
         await BeginAsync(Eval("redis.call('GET', 'a') redis.call('DBSIZE') return redis.call('INCR', 'runs')"));
         _fixture.Connect().Send("SCRIPT KILL\r\nSET a 1\r\n");
-        await UntilAsync(() => Executor.Waiting == 2);
+        await Wait.UntilAsync(() => Executor.Waiting == 2);
         Executor.TurnLast();
         Assert.Matches("^-ERR Script killed .* :0$", await RunAsync("EXISTS runs"));
     }
@@ -454,10 +453,10 @@ public sealed partial class ScriptTests : IDisposable
         await BeginAsync(Eval(Script, "1 k none"));
         var state = ScriptClient.Of(_fixture.Server.Clients.Single().Session);
         _client.Send(string.Concat(keys.Select(i => Eval(Script.Replace("'HLEN', ARGV[1]", "'HSET', ARGV[1], 1, 1"), $"1 k h{i}") + "\r\n")));
-        await UntilAsync(() => state.Jobs == 13);
+        await Wait.UntilAsync(() => state.Jobs == 13);
         var other = _fixture.Connect();
         other.Send(Eval(Script, "1 k none") + "\r\n");
-        await UntilAsync(() => state.Lane!.Jobs.Count == 14);
+        await Wait.UntilAsync(() => state.Lane!.Jobs.Count == 14);
         Executor.Fault = _ =>
         {
             Executor.SkippedTime += 60_000_000;
@@ -480,12 +479,12 @@ public sealed partial class ScriptTests : IDisposable
         await BeginAsync(Eval("redis.call('SET', 'k', 0)"));
         var state = ScriptClient.Of(session);
         _client.Send($"{slow}\r\n{slow}\r\n{slow}\r\n");
-        await UntilAsync(() => state.Jobs == 4);
+        await Wait.UntilAsync(() => state.Jobs == 4);
         Executor.TurnLast();
-        await UntilAsync(() => Executor.Waiting == 1);
+        await Wait.UntilAsync(() => Executor.Waiting == 1);
         var other = _fixture.Connect();
         other.Send(slow + "\r\n");
-        await UntilAsync(() => lanes.Peek(state.Lane!, state.Jobs) is not null);
+        await Wait.UntilAsync(() => lanes.Peek(state.Lane!, state.Jobs) is not null);
         Assert.Equal(":2", await RunAsync("", other));
         Assert.EndsWith(":1 :3 :4", await RunAsync(""), StringComparison.Ordinal);
     }
@@ -618,20 +617,14 @@ public sealed partial class ScriptTests : IDisposable
 
     private static string Eval(string script, string keys = "0") => $"EVAL \"{script}\" {keys}";
 
-    private static async Task UntilAsync(Func<bool> isDone)
-    {
-        for (var began = Stopwatch.GetTimestamp(); !isDone(); await Task.Yield())
-            Assert.True(Stopwatch.GetElapsedTime(began) < TimeSpan.FromMinutes(2), "the script makes no progress");
-    }
-
     /// <summary>Runs a script until its commit waits at the group.</summary>
     private Task BeginAsync(string command)
     {
         _client.Send(command + "\r\n");
-        return UntilAsync(() => Executor.Waiting == 1);
+        return Wait.UntilAsync(() => Executor.Waiting == 1);
     }
 
-    private Task TurnUntilAsync(Func<bool> isDone) => UntilAsync(() =>
+    private Task TurnUntilAsync(Func<bool> isDone) => Wait.UntilAsync(() =>
     {
         Executor.Turn();
         return isDone();

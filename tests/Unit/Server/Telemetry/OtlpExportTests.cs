@@ -12,6 +12,7 @@ using RaftKv.Server.Telemetry;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Cli;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Server.Telemetry;
 
@@ -19,8 +20,6 @@ namespace RaftKv.Tests.Unit.Server.Telemetry;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed partial class OtlpExportTests : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
-
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-test-").FullName;
     private Process? _node;
 

@@ -1,0 +1,43 @@
+using Microsoft.Extensions.Logging;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Node;
+
+namespace RaftKv.Tests.Harness.Scheduling;
+
+/// <summary>The machine of a whole node in a <see cref="Simulator"/>. Its disk is in memory, and holds the real log and store.</summary>
+internal sealed class SimulatedNode(Simulator simulator, RaftKvOptions options, ILoggerFactory loggers)
+{
+    public const string Killed = "the simulation has killed this node";
+
+    private readonly MemoryDisk _disk = new();
+
+    /// <summary>The node of the latest start.</summary>
+    public RaftKvNode Node { get; private set; } = null!;
+
+    public string Name => options.NodeName;
+
+    private string Address => options.Members.Single(member => member.Name == Name).Address;
+
+    public Task StartAsync()
+    {
+        Node = new RaftKvNode(options, files: _disk);
+        return Node.Lifecycle.OpenAsync(loggers, CancellationToken.None);
+    }
+
+    /// <summary>Ends the node without a transfer of leaderships or a checkpoint. The disk keeps all writes.</summary>
+    public async Task KillAsync()
+    {
+        CutOff();
+        Node.Runtime.Fail(Killed);
+        await Node.StopAsync();
+        Reconnect();
+    }
+
+    public void CutOff() => simulator.Network.Isolate(Address);
+
+    public void Reconnect() => simulator.Network.Rejoin(Address);
+
+    /// <summary>Makes the stopped node the only member of its cluster, like <c>raftkv recover</c>.</summary>
+    public Task<IReadOnlyList<string>> RecoverAsync() => SurvivorRecovery.Open(options.DataDirectory, options, _disk).RunAsync(default);
+}
