@@ -1,6 +1,7 @@
 using System.CommandLine;
 using RaftKv.Tests.Jepsenish.Loads;
 using RaftKv.Tests.Jepsenish.Simulation;
+using RaftKv.Tests.Jepsenish.Simulation.Whole;
 using RaftKv.Tests.Jepsenish.Tenants;
 using RaftKv.Tests.Jepsenish.Upgrades;
 
@@ -18,7 +19,7 @@ internal static class Commands
         var root = new RootCommand("Runs nodes under faults: simulated ones, and real ones.")
         {
             SimCommand.Create(), RealCommand.Create(), MutantsCommand.Mutants(), MutantsCommand.Core(), MutantsCommand.Store(),
-            ReleaseCommand.Create(), RefuseCommand.Create(), TenantsCommand.Create(), LoadsCommand.Create(),
+            ReleaseCommand.Create(), RefuseCommand.Create(), TenantsCommand.Create(), LoadsCommand.Create(), WholeCommand.Create(),
         };
         var parsed = root.Parse(arguments);
         if (parsed.Errors.Count == 0)
