@@ -6,6 +6,7 @@ using RaftKv.Consensus.Transport.Introductions;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store.Snapshots;
@@ -37,6 +38,14 @@ public class FrozenLevelTests
         "StreamProblem", "Tag", "TransactionEnding", "TransactionOutcome", "ValueKind", "WalRecordType",
     ];
 
+    /// <summary>Further such types from level 5 on, with those of indexes and exports.</summary>
+    private static readonly string[] Level5NumberTypes =
+        ["FieldKind", "LineKind", "OrderedValues", "PostMode", "RecordKeys", "RefusalKind", "ReservationAnswer", "StoredIndexes", "ValueTag"];
+
+    private delegate IEnumerable<byte[]> LogSource(int log, CommandDriver group, CommandGenerator generator);
+
+    public static TheoryData<int> LevelsWithScripts => [.. Enumerable.Range(5, FeatureLevel.Released - 4)];
+
     public static TheoryData<int> Levels => [.. Enumerable.Range(FirstRecorded, FeatureLevel.Released - FirstRecorded + 1)];
 
     private static string Advice => $"a released level is frozen, so make the change only from level {FeatureLevel.Released + 1} on";
@@ -53,9 +62,24 @@ public class FrozenLevelTests
 
     [Theory]
     [MemberData(nameof(Levels))]
-    public void Recorded_logs_give_the_same_results_and_states(int level)
+    public void Recorded_logs_give_the_same_results_and_states(int level) => Replay($"level-{level}-logs.gz", level,
+        (_, _, generator) => Enumerable.Range(0, EntriesPerLog).Select(_ => QueueDriver.Encoded(generator.Encode)));
+
+    /// <summary>A commit contains the digests that the release has predicted, so it fails if a command in a script has another result.</summary>
+    [Theory]
+    [MemberData(nameof(LevelsWithScripts))]
+    public void Recorded_scripts_reminders_ranges_and_claims_give_the_same_results_and_states(int level) => Replay($"level-{level}-mixed-logs.gz",
+        level, (log, group, generator) => new Level5Log(group, generator).Generate(hasLongStreams: log == 0));
+
+    [Theory]
+    [MemberData(nameof(LevelsWithScripts))]
+    public void Each_command_of_scripts_keeps_its_prediction_and_its_commit(int level) =>
+        Compare($"level-{level}-scripts.txt", canGrow: false, [.. Enum.GetValues<CommandKind>()
+            .Where(kind => FeatureLevel.Of(kind) <= level && ExpectedCommand.Allows(kind)).Select(kind => DescribeCommit(kind, level))]);
+
+    private static void Replay(string name, int level, LogSource source)
     {
-        var path = FindRecording($"level-{level}-logs.gz", missing => RecordLogs(missing, level));
+        var path = FindRecording(name, missing => RecordLogs(missing, level, source));
         using var file = new BinaryReader(new GZipStream(File.OpenRead(path), CompressionMode.Decompress));
         for (var log = 0; log < Logs; log++)
         {
@@ -89,24 +113,25 @@ public class FrozenLevelTests
     }
 
     /// <summary>The file contains the commands themselves, so the generator is free to change.</summary>
-    private static void RecordLogs(string path, int level)
+    private static void RecordLogs(string path, int level, LogSource source)
     {
         using var file = new BinaryWriter(new GZipStream(File.Create(path), CompressionLevel.SmallestSize));
         for (var log = 0; log < Logs; log++)
         {
             var generator = new CommandGenerator(log) { UsesCurrentLevel = true };
             using var group = CreateEmptyGroup(level);
+            using var commands = source(log, group, generator).GetEnumerator();
             for (var entry = 0; entry < EntriesPerLog; entry++)
             {
                 group.Time += generator.Random.Next(5);
                 generator.Time = group.Time;
                 generator.Revision = group.Index;
-                using var command = new PooledBuffer();
-                generator.Encode(command);
+                Assert.True(commands.MoveNext());
+                var command = commands.Current;
                 file.Write(group.Time);
                 file.Write(command.Length);
-                file.Write(command.Span);
-                file.Write(DescribeEffect(group.ApplyRaw(command.Span), group));
+                file.Write(command);
+                file.Write(DescribeEffect(group.ApplyRaw(command), group));
             }
         }
     }
@@ -126,6 +151,17 @@ public class FrozenLevelTests
         return $"{kind} from level {FeatureLevel.Of(kind)}: command {Digest(sample.Encoded())}, {DescribeEffect(sample.Run(group), group)}";
     }
 
+    private static string DescribeCommit(CommandKind kind, int level)
+    {
+        var sample = CommandSample.All[kind];
+        using var group = CommandSample.CreateGroup(level: level);
+        sample.Before?.Invoke(group);
+        var rehearsed = group.Query(RehearsalTests.Rehearse(sample.Encode, group.Machine.Time));
+        group.Time += 7;
+        var result = group.Apply(RangeDriver.Batch(RehearsalTests.Expect(sample.Encode, Prediction.Read(rehearsed.AsSpan(^Prediction.Size..)))));
+        return $"{kind}: rehearsal {Digest(rehearsed)}, commit {new CommandResult(result).Status}, {DescribeEffect(result, group)}";
+    }
+
     /// <summary>Returns digests of a result and of a snapshot, which has the bytes of all records.</summary>
     private static string DescribeEffect(byte[] result, CommandDriver group)
     {
@@ -142,7 +178,7 @@ public class FrozenLevelTests
     {
         Type[] types =
             [.. typeof(CommandKind).Assembly.GetTypes(), .. typeof(Introduction).Assembly.GetTypes(), .. typeof(Tenant).Assembly.GetTypes()];
-        foreach (var name in NumberTypes)
+        foreach (var name in level < 5 ? NumberTypes : NumberTypes.Concat(Level5NumberTypes))
         {
             foreach (var field in types.Single(t => t.Name == name).GetFields(Statics).Where(f => f.IsLiteral))
                 yield return $"{name}.{field.Name} = {field.GetRawConstantValue()}";
