@@ -1,6 +1,7 @@
 using System.Formats.Tar;
 using System.IO.Compression;
 using RaftKv.Engine.Encryption;
+using RaftKv.Hosting;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Scenarios;
 using RaftKv.Tests.Jepsenish.Workloads;
@@ -17,6 +18,9 @@ internal sealed class DataRecorder(string host, string release, string folder)
 
     /// <summary>Name of the recorded archive, and of its directory in the packed file.</summary>
     public const string Archive = "archive";
+
+    /// <summary>Names of the recorded export, and of the file with the answers after its import.</summary>
+    public const string Export = "export.jsonl.gz", ExportAnswers = "export.txt";
 
     /// <summary>Suffix of the file with the master key of an encrypted directory.</summary>
     public const string KeySuffix = ".key";
@@ -59,8 +63,9 @@ internal sealed class DataRecorder(string host, string release, string folder)
             }
 
             await cluster.StartAsync();
-            // Encrypted data cannot be compressed, so there is less of it.
-            using var content = new StoredContent(cluster, isEncrypted ? ["default"] : AllTenants, release, key);
+            // Encrypted data cannot be compressed, and three nodes have three copies, so these directories get less data.
+            var isSmall = isEncrypted || nodes > 1;
+            using var content = new StoredContent(cluster, isSmall ? ["default"] : AllTenants, release, key) { IsSmall = isSmall };
             await content.WriteAsync();
             var questions = await AskAsync(cluster.Nodes[0], content.Questions, content.Tenants);
             questions.AddRange(await end(cluster, content));
@@ -102,11 +107,38 @@ internal sealed class DataRecorder(string host, string release, string folder)
                     && !q.Contains("LEASE.", StringComparison.Ordinal) && !q.EndsWith("/locks", StringComparison.Ordinal))
                     .Select(q => q.Replace(" EXPIRETIME ", " TTL ", StringComparison.Ordinal)), content.Tenants));
             Pack(directory, [archive], Path.Combine(folder, $"{Archive}.tar.gz"));
+            if (ReleasedHost.HasLevel5(release))
+                await RecordExportAsync(directory, archive, content);
         }
         finally
         {
             Directory.Delete(directory, recursive: true);
         }
+    }
+
+    /// <summary>Records the export of an archive. The answers are those of a new cluster into which the released program has imported it.</summary>
+    private async Task RecordExportAsync(string directory, string archive, StoredContent content)
+    {
+        var lines = Path.Combine(directory, "export.jsonl");
+        await ReleasedAssemblies.Bind(host, ExportAsync)(archive, lines);
+        using var imported = new RealCluster(Path.Combine(directory, "imported"), host, nodes: 1);
+        await imported.StartAsync();
+        await Bench.AwaitWritesAsync(imported.Nodes[0]);
+        await NodeCommand.RunAsync(host, imported.Nodes[0], "import", lines);
+        // An export has one tenant, and neither locks nor access tokens.
+        var questions = content.Questions.Where(q => q.StartsWith("default", StringComparison.Ordinal)
+            && q.Split(' ', '.')[1] is not ("LOCK" or "LEASE" or "AUTH"));
+        await WriteAsync(Path.GetFileNameWithoutExtension(ExportAnswers), "an export of the archive, and the answers after its import", content,
+            await AskAsync(imported.Nodes[0], questions, content.Tenants));
+        await using var packed = new GZipStream(File.Create(Path.Combine(folder, Export)), CompressionLevel.SmallestSize);
+        await packed.WriteAsync(await File.ReadAllBytesAsync(lines));
+    }
+
+    /// <summary>Exports the default tenant of an archive to a file.</summary>
+    public static async Task ExportAsync(string archive, string path)
+    {
+        await using var file = File.Create(path);
+        await JsonLines.ExportBackupAsync(archive, file);
     }
 
     /// <summary>Restores the newest moment of an archive with a program.</summary>
@@ -166,14 +198,16 @@ internal sealed class DataRecorder(string host, string release, string folder)
     }
 
     /// <summary>Kills all nodes while clients write keys, transfer money between partitions and wait for a lock.</summary>
-    private static async Task<List<Question>> KillAsync(RealCluster cluster, StoredContent content)
+    private async Task<List<Question>> KillAsync(RealCluster cluster, StoredContent content)
     {
         using var end = new CancellationTokenSource();
         var (written, bank) = (new int[Writers], new BankWorkload(new Recorder(), seed: 1));
         var writers = Enumerable.Range(0, Writers).Select(w => Task.Run(async () =>
         {
             using var client = await Bench.ConnectAsync(cluster.Nodes[w % cluster.Nodes.Count]);
-            while (await Worker.TryAsync(client, "SET", $"killed-{w}-{written[w]}", $"killed-{w}-{written[w]}") is { IsError: false })
+            // The next start then replays commits of scripts.
+            string[] set = w == 0 && ReleasedHost.HasLevel5(release) ? ["EVAL", "return redis.call('APPEND', KEYS[1], ARGV[1])", "1"] : ["SET"];
+            while (await Worker.TryAsync(client, [.. set, $"killed-{w}-{written[w]}", $"killed-{w}-{written[w]}"]) is { IsError: false })
                 written[w]++;
         })).ToList();
         var movers = Enumerable.Range(0, 2 * Writers).Select(w => Task.Run(async () =>

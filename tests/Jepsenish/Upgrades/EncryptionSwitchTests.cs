@@ -17,7 +17,7 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// with an empty directory and a key. No data is lost, and no file contains it as plain text.
 /// </summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Releases)]
 [SupportedOSPlatform("linux")]
 public class EncryptionSwitchTests(ITestOutputHelper output)
 {

@@ -12,7 +12,7 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// The packages use internals of RaftKv and of FASTER, so NuGet must not combine them with other versions. Needs a build of the solution.
 /// </summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Releases)]
 public sealed class ExactVersionTests : IDisposable
 {
     private const string Faster = "Microsoft.FASTER.Core";

@@ -14,10 +14,14 @@ internal static class ReleaseCommand
 
     public static Command Create()
     {
-        var commit = new Argument<string>("commit") { Description = "Short hash of the released commit." };
+        var commit = new Argument<string>("commit")
+        {
+            Description = "Short hash of the released commit.", DefaultValueFactory = _ => ReleasedHost.Latest,
+        };
+        var buildOnly = new Option<bool>("--build") { Description = "Builds the released program, and records nothing." };
         var surfaceOnly = new Option<bool>("--surface") { Description = "Records the surface alone, no data directories." };
         var command = new Command("release",
-            "Builds a released commit and records its surface and data directories, for the tests of later versions.") { commit, surfaceOnly };
+            "Builds a released commit and records its surface and data directories, for the tests of later versions.") { commit, buildOnly, surfaceOnly };
         command.SetAction(async (parsed, cancellation) =>
         {
             var release = parsed.GetValue(commit)!;
@@ -27,6 +31,8 @@ internal static class ReleaseCommand
                 return Commands.Unknown;
             }
 
+            if (parsed.GetValue(buildOnly))
+                return Commands.Good;
             var folder = Directory.CreateDirectory(Path.Combine(Folder, release)).FullName;
             string[] surface = [.. ProgramSurface.Of(Path.GetDirectoryName(host)!), .. await NodeSurface.OfAsync(host)];
             await File.WriteAllLinesAsync(Path.Combine(folder, Surface),

@@ -8,10 +8,10 @@ using Xunit;
 namespace RaftKv.Tests.Jepsenish.Upgrades;
 
 /// <summary>
-/// Clients and nodes of 0.4 work with current ones. The nodes are processes. A client of 0.4 runs in this process, with that release's assemblies.
+/// Released clients and nodes work with current ones. The nodes are processes. A released client runs in this process, with its own assemblies.
 /// </summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Releases)]
 [SupportedOSPlatform("linux")]
 public sealed class ReleasedClientTests : IDisposable
 {
@@ -20,11 +20,13 @@ public sealed class ReleasedClientTests : IDisposable
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     [SkippableTheory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public async Task A_client_works_with_released_nodes_through_their_upgrade_and_through_later_restarts(bool isClientReleased)
+    [InlineData(ReleasedHost.Fourth, true)]
+    [InlineData(ReleasedHost.Fourth, false)]
+    [InlineData(ReleasedHost.Latest, true)]
+    [InlineData(ReleasedHost.Latest, false)]
+    public async Task A_client_works_with_released_nodes_through_their_upgrade_and_through_later_restarts(string release, bool isClientReleased)
     {
-        var released = await ReleasedHost.FindOrSkipAsync(ReleasedHost.Fourth);
+        var released = await ReleasedHost.FindOrSkipAsync(release);
         using var cluster = new RealCluster(_directory, released);
         var ports = new ClientPorts(cluster);
         await FoundAsync(cluster, ports, released);
@@ -37,7 +39,7 @@ public sealed class ReleasedClientTests : IDisposable
                 await cluster.ReplaceProgramAsync(node, RealCluster.BuiltServer(), ports.ArgumentsOf(node));
                 await awaitProgress();
                 // As the guide says: nodes of 0.4 are slow to give idle watches a position that the restarted node knows.
-                if (cluster.Nodes.Any(n => n.Executable == released))
+                if (release == ReleasedHost.Fourth && cluster.Nodes.Any(n => n.Executable == released))
                     await RealTime.Pass(TimeSpan.FromSeconds(5));
             }
 

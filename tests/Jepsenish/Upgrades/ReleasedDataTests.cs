@@ -1,6 +1,7 @@
 using System.Formats.Tar;
 using System.IO.Compression;
 using System.Runtime.Versioning;
+using System.Text.Json.Nodes;
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.State;
@@ -23,23 +24,27 @@ public class ReleasedDataTests
     /// <summary>Simulated age of the directories, if the machine has a C compiler.</summary>
     private static readonly TimeSpan Age = TimeSpan.FromDays(400);
 
-    /// <summary>The data directories of all releases.</summary>
-    public static IEnumerable<object[]> Clusters => ClustersOf(_ => true);
-
     public static IEnumerable<object[]> LatestClusters => ClustersOf(release => release == ReleasedHost.Latest);
 
     public static IEnumerable<object[]> EarlierClusters => ClustersOf(release => release != ReleasedHost.Latest);
 
-    public static IEnumerable<object[]> ClustersWithQueues => ClustersOf(ReleasedHost.HasCollections);
+    public static IEnumerable<object[]> EarlierClustersWithQueues => ClustersOf(r => r != ReleasedHost.Latest && ReleasedHost.HasCollections(r));
 
-    /// <summary>The releases with an archive.</summary>
-    public static IEnumerable<object[]> Archives => Recorded().Where(r => r.Name == DataRecorder.Archive).Select(r => new object[] { r.Release });
+    public static TheoryData<string> EarlierArchives => [.. ReleasesWithArchive().Where(release => release != ReleasedHost.Latest)];
 
-    [SkippableTheory]
-    [MemberData(nameof(Clusters))]
-    public Task A_directory_of_a_released_version_opens_whole(string release, string name) => OpenAsync(release, name, null);
+    public static TheoryData<string> Exports => [.. ReleasesWithArchive().Where(ReleasedHost.HasLevel5)];
 
     [SkippableTheory]
+    [MemberData(nameof(LatestClusters))]
+    public Task A_directory_of_the_latest_release_opens_whole(string release, string name) => OpenAsync(release, name, null);
+
+    [SkippableTheory]
+    [Trait(Tier.Name, Tier.Wide.Releases)]
+    [MemberData(nameof(EarlierClusters))]
+    public Task A_directory_of_an_earlier_release_opens_whole(string release, string name) => OpenAsync(release, name, null);
+
+    [SkippableTheory]
+    [Trait(Tier.Name, Tier.Wide.Releases)]
     [MemberData(nameof(LatestClusters))]
     public Task The_latest_release_opens_its_directory_again(string release, string name) => GoBackAsync(release, name);
 
@@ -49,14 +54,20 @@ public class ReleasedDataTests
     public Task An_earlier_release_opens_its_directory_again(string release, string name) => GoBackAsync(release, name);
 
     [SkippableTheory]
-    [MemberData(nameof(ClustersWithQueues))]
-    public Task A_service_continues_the_queues_schedules_and_rate_limits_of_a_released_version(string release, string name) =>
-        UseClusterAsync(release, name, null, (cluster, keyFile) => ServiceContent.CheckAsync(cluster, cluster.Nodes, keyFile));
+    [MemberData(nameof(LatestClusters))]
+    public Task A_service_continues_with_the_data_of_the_latest_release(string release, string name) => ContinueAsync(release, name);
 
     [SkippableTheory]
+    [Trait(Tier.Name, Tier.Wide.Releases)]
+    [MemberData(nameof(EarlierClustersWithQueues))]
+    public Task A_service_continues_with_the_data_of_an_earlier_release(string release, string name) => ContinueAsync(release, name);
+
+    [SkippableTheory]
+    [Trait(Tier.Name, Tier.Wide.Releases)]
     [InlineData(ReleasedHost.Third, 3)]
+    [InlineData(ReleasedHost.Fourth, 4)]
     [InlineData(ReleasedHost.Latest, FeatureLevel.Released)]
-    public async Task A_released_service_continues_the_queues_schedules_and_rate_limits_of_the_current_version(string release, int level)
+    public async Task A_released_service_continues_with_the_data_of_the_current_version(string release, int level)
     {
         var released = await ReleasedHost.FindOrSkipAsync(release);
         var directory = Directory.CreateTempSubdirectory("raftkv-released-").FullName;
@@ -66,7 +77,7 @@ public class ReleasedDataTests
             await cluster.StartAsync();
             await Bench.AwaitWritesAsync(cluster.Nodes[0]);
             Assert.True(await ClusterLevel.AwaitAsync(cluster, level), "the new cluster does not get the level of its release");
-            await ServiceContent.WriteAndCheckWithReleaseAsync(cluster);
+            await ServiceContent.WriteAndCheckWithReleaseAsync(cluster, release);
         }
         finally
         {
@@ -74,22 +85,77 @@ public class ReleasedDataTests
         }
     }
 
-    /// <summary>A restore of today gives what the released program's own restore gave.</summary>
+    [SkippableFact]
+    public Task An_archive_of_the_latest_release_is_restored_whole() => RestoreAsync(ReleasedHost.Latest);
+
     [SkippableTheory]
-    [MemberData(nameof(Archives))]
-    public async Task An_archive_of_a_released_version_is_restored_whole(string release)
+    [Trait(Tier.Name, Tier.Wide.Releases)]
+    [MemberData(nameof(EarlierArchives))]
+    public Task An_archive_of_an_earlier_release_is_restored_whole(string release) => RestoreAsync(release);
+
+    [SkippableTheory]
+    [MemberData(nameof(Exports))]
+    public async Task An_export_of_a_released_version_is_imported_whole(string release)
+    {
+        using var bench = await Bench.StartAsync(1);
+        var (node, path) = (bench.Cluster.Nodes[0], Path.Combine(bench.Cluster.Directory, "export.jsonl"));
+        await File.WriteAllTextAsync(path, await ReadExportAsync(release));
+        await ClusterLevel.SettleAsync(bench.Cluster);
+        await NodeCommand.RunAsync(RealCluster.BuiltServer(), node, "import", path);
+        Assert.Equal([], await DifferencesAsync(bench.Cluster, Path.Combine(ReleaseCommand.Folder, release, DataRecorder.ExportAnswers)));
+        await StopAsync(node);
+        await ServiceContent.CheckImportAsync(bench.Cluster);
+    }
+
+    /// <summary>The format is frozen: a released import refuses unknown fields. The order of the keys is free.</summary>
+    [SkippableTheory]
+    [MemberData(nameof(Exports))]
+    public async Task The_export_of_a_released_archive_has_the_lines_that_the_release_wrote(string release)
+    {
+        var directory = Directory.CreateTempSubdirectory("raftkv-released-").FullName;
+        try
+        {
+            var path = Path.Combine(directory, "export.jsonl");
+            await UnpackAsync(Path.Combine(ReleaseCommand.Folder, release, DataRecorder.Archive), directory);
+            await DataRecorder.ExportAsync(Path.Combine(directory, DataRecorder.Archive), path);
+            Assert.Equal(SortByKey(await ReadExportAsync(release)), SortByKey(await File.ReadAllTextAsync(path)));
+        }
+        finally
+        {
+            Directory.Delete(directory, recursive: true);
+        }
+
+        static List<string> SortByKey(string lines) =>
+            [.. lines.TrimEnd().Split('\n').OrderBy(line => KeyOf(JsonNode.Parse(line)!), StringComparer.Ordinal)];
+
+        static string KeyOf(JsonNode line) => $"{line["database"]} {line["key"]}";
+    }
+
+    private static async Task<string> ReadExportAsync(string release)
+    {
+        var path = Path.Combine(ReleaseCommand.Folder, release, DataRecorder.Export);
+        using var reader = new StreamReader(new GZipStream(File.OpenRead(path), CompressionMode.Decompress));
+        return await reader.ReadToEndAsync();
+    }
+
+    private static Task ContinueAsync(string release, string name) =>
+        UseClusterAsync(release, name, null, (cluster, keyFile) => ServiceContent.CheckAsync(cluster, release, cluster.Nodes, keyFile));
+
+    /// <summary>A restore of today gives what the released program's own restore gave.</summary>
+    private static async Task RestoreAsync(string release)
     {
         var path = Path.Combine(ReleaseCommand.Folder, release, DataRecorder.Archive);
         using var bench = await Bench.StartAsync(3);
         var unpacked = Directory.CreateDirectory(Path.Combine(bench.Cluster.Directory, "unpacked")).FullName;
         await UnpackAsync(path, unpacked);
+        await ClusterLevel.SettleAsync(bench.Cluster);
         await DataRecorder.RestoreAsync(RealCluster.BuiltServer(), Path.Combine(unpacked, DataRecorder.Archive), bench.Cluster.Nodes[0]);
         Assert.Equal([], await DifferencesAsync(bench.Cluster, $"{path}.txt"));
         if (!ReleasedHost.HasCollections(release))
             return;
         var node = bench.Cluster.Nodes[0];
         await StopAsync(node);
-        await ServiceContent.CheckAsync(bench.Cluster, [node], keyFile: null);
+        await ServiceContent.CheckAsync(bench.Cluster, release, [node], keyFile: null);
     }
 
     private static async Task GoBackAsync(string release, string name) => await OpenAsync(release, name, await ReleasedHost.FindOrSkipAsync(release));
@@ -167,6 +233,8 @@ public class ReleasedDataTests
             Directory.Delete(directory, recursive: true);
         }
     }
+
+    private static IEnumerable<string> ReleasesWithArchive() => Recorded().Where(r => r.Name == DataRecorder.Archive).Select(r => r.Release);
 
     private static IEnumerable<object[]> ClustersOf(Func<string, bool> isWanted) =>
         Recorded().Where(r => r.Name != DataRecorder.Archive && isWanted(r.Release)).Select(r => new object[] { r.Release, r.Name });

@@ -10,11 +10,11 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// </summary>
 internal static class ReleasedHost
 {
-    /// <summary>Commits of the releases 0.1 to 0.4.</summary>
-    public const string First = "e7eee23", Second = "032d0659", Third = "884940f6", Fourth = "e50dc8d5";
+    /// <summary>Commits of the releases 0.1 to 0.5.</summary>
+    public const string First = "e7eee23", Second = "032d0659", Third = "884940f6", Fourth = "e50dc8d5", Fifth = "fc51c2a2";
 
     /// <summary>Commit of the latest release, from which the gate upgrades.</summary>
-    public const string Latest = Fourth;
+    public const string Latest = Fifth;
 
     private static readonly TimeSpan BuildTime = TimeSpan.FromMinutes(8);
 
@@ -23,6 +23,9 @@ internal static class ReleasedHost
 
     /// <summary>True if a release has feature level 4: runs, the kind of queues, rollbacks, and clients without data.</summary>
     public static bool HasLevel4(string commit) => commit is not (First or Second or Third);
+
+    /// <summary>True if a release has feature level 5: scripts, indexes, reminders and exports.</summary>
+    public static bool HasLevel5(string commit) => HasLevel4(commit) && commit != Fourth;
 
     /// <summary>Returns the path of the program. Skips the test if the history lacks the commit.</summary>
     public static async Task<string> FindOrSkipAsync(string commit) =>

@@ -24,10 +24,14 @@ public class RollingUpgradeTests(ITestOutputHelper output)
     private static readonly string Today = RealCluster.BuiltServer();
 
     public static TheoryData<string> EarlierReleases =>
-        [.. Directory.GetDirectories(ReleaseCommand.Folder).Select(d => Path.GetFileName(d)!).Where(r => r != ReleasedHost.Latest)];
+        [.. Directory.GetDirectories(ReleaseCommand.Folder).Select(d => Path.GetFileName(d)!).Except([ReleasedHost.Latest, ReleasedHost.Fourth])];
 
     [SkippableFact]
     public Task A_cluster_is_upgraded_node_by_node_and_no_request_that_retries_once_is_lost() => UpgradeAsync(ReleasedHost.Latest);
+
+    [SkippableFact]
+    [Trait(Tier.Name, Tier.Wide.Releases)]
+    public Task An_upgrade_that_raises_the_feature_level_loses_no_request_and_is_final() => UpgradeAsync(ReleasedHost.Fourth);
 
     [SkippableTheory]
     [Trait(Tier.Name, Tier.Soak)]

@@ -9,7 +9,7 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 
 /// <summary>A cluster of version 0.3 whose secret file begins with a comment is upgraded as docs/guide/upgrade.md says.</summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Releases)]
 [SupportedOSPlatform("linux")]
 public sealed class SecretCommentTests : IDisposable
 {

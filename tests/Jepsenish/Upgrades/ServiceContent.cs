@@ -31,37 +31,47 @@ internal static class ServiceContent
         .Concat([$"default GET {PlanKey}", "http GET /v1/tenants/default/queues/schedule:leap"]);
 
     /// <summary>Stops the first node, writes with the assemblies of the cluster's program, and starts the node again.</summary>
-    public static async Task WriteWithReleaseAsync(RealCluster cluster, string? keyFile)
+    public static async Task WriteWithReleaseAsync(RealCluster cluster, string release, string? keyFile)
     {
         var node = cluster.Nodes[0];
         Assert.Equal(0, await node.Process!.TerminateAsync(Patience));
-        await ReleasedAssemblies.Bind(cluster.Executable, WriteAsync)(node.DataDirectory, MembersOf(cluster), keyFile);
+        await ReleasedAssemblies.Bind(cluster.Executable, WriteAsync)(release, node.DataDirectory, MembersOf(cluster), keyFile);
         await cluster.HealAsync();
         await Bench.AwaitWritesAsync(node);
     }
 
     /// <summary>Stops the only node, writes with the current assemblies, and checks with those of the cluster's program.</summary>
-    public static async Task WriteAndCheckWithReleaseAsync(RealCluster cluster)
+    public static async Task WriteAndCheckWithReleaseAsync(RealCluster cluster, string release)
     {
         var node = Assert.Single(cluster.Nodes);
         Assert.Equal(0, await node.Process!.TerminateAsync(Patience));
         await RunServicesAsync([CreateService(node.DataDirectory, MembersOf(cluster), keyFile: null, run: null, keepsLevel: true)],
             async service => await service.Tenants.CreateAsync(Tenants[1]));
-        await WriteAsync(node.DataDirectory, MembersOf(cluster), keyFile: null);
-        await ReleasedAssemblies.Bind(cluster.Executable, CheckDirectoriesAsync)([node.DataDirectory], MembersOf(cluster), null);
+        await WriteAsync(release, node.DataDirectory, MembersOf(cluster), keyFile: null);
+        await ReleasedAssemblies.Bind(cluster.Executable, CheckDirectoriesAsync)(release, [node.DataDirectory], MembersOf(cluster), null);
     }
 
     /// <summary>Runs services in place of stopped nodes. They use up the messages, the permits and the run of the schedule.</summary>
-    public static Task CheckAsync(RealCluster cluster, IEnumerable<RealNode> stopped, string? keyFile) =>
-        CheckDirectoriesAsync([.. stopped.Select(n => n.DataDirectory)], MembersOf(cluster), keyFile);
+    public static Task CheckAsync(RealCluster cluster, string release, IEnumerable<RealNode> stopped, string? keyFile) =>
+        CheckDirectoriesAsync(release, [.. stopped.Select(n => n.DataDirectory)], MembersOf(cluster), keyFile);
 
-    private static async Task CheckDirectoriesAsync(string[] directories, Dictionary<string, string> members, string? keyFile)
+    /// <summary>Runs a service in place of the only node, which has imported the default tenant and is stopped.</summary>
+    public static Task CheckImportAsync(RealCluster cluster) =>
+        RunServicesAsync([CreateService(Assert.Single(cluster.Nodes).DataDirectory, MembersOf(cluster), keyFile: null, run: null)], async node =>
+        {
+            await CheckQueuesAsync(node.DefaultTenant);
+            await RecordContent.CheckAsync(node.DefaultTenant);
+        });
+
+    private static async Task CheckDirectoriesAsync(string release, string[] directories, Dictionary<string, string> members, string? keyFile)
     {
         await RunServicesAsync([.. directories.Select(d => CreateService(d, members, keyFile, run: null))], async node =>
         {
             foreach (var tenant in Tenants)
             {
                 await CheckQueuesAsync(node.Tenants.Open(tenant));
+                if (ReleasedHost.HasLevel5(release))
+                    await RecordContent.CheckAsync(node.Tenants.Open(tenant));
                 // This read also waits for a leader, which the limiter does only for a second.
                 Assert.NotNull(await node.Tenants.Open(tenant).GetAsync("limit"));
                 await using var limiter = LimiterOf(node.Tenants.Open(tenant));
@@ -85,7 +95,7 @@ internal static class ServiceContent
 
     private static async Task<string> ReadPlanAsync(RaftKvNode node) => (await node.DefaultTenant.GetAsync(PlanKey))?.Text ?? "";
 
-    private static async Task WriteAsync(string directory, Dictionary<string, string> members, string? keyFile)
+    private static async Task WriteAsync(string release, string directory, Dictionary<string, string> members, string? keyFile)
     {
         // An old plan makes an occurrence due. The service then writes its own plan, and the message of the run.
         await RunServicesAsync([CreateService(directory, members, keyFile, run: null, keepsLevel: true)],
@@ -97,6 +107,8 @@ internal static class ServiceContent
             foreach (var tenant in Tenants)
             {
                 await WriteQueuesAsync(node.Tenants.Open(tenant));
+                if (ReleasedHost.HasLevel5(release))
+                    await RecordContent.WriteAsync(node.Tenants.Open(tenant));
                 await using var limiter = LimiterOf(node.Tenants.Open(tenant));
                 Assert.True((await limiter.AcquireAsync(2)).IsAcquired);
             }

@@ -30,6 +30,9 @@ internal sealed class StoredContent(RealCluster cluster, IReadOnlyList<string> t
     /// <summary>Questions about the content.</summary>
     public List<string> Questions { get; } = [];
 
+    /// <summary>True to omit the longest value and the collections of a second database.</summary>
+    public bool IsSmall { get; init; }
+
     /// <summary>Writes the content.</summary>
     public async Task WriteAsync()
     {
@@ -43,14 +46,16 @@ internal sealed class StoredContent(RealCluster cluster, IReadOnlyList<string> t
             await WriteDatabasesAsync();
         if (ReleasedHost.HasCollections(release))
         {
-            await ServiceContent.WriteWithReleaseAsync(cluster, keyFile);
+            await ServiceContent.WriteWithReleaseAsync(cluster, release, keyFile);
             Questions.AddRange(ServiceContent.Questions);
-            foreach (var place in tenants.Append("default:2"))
+            foreach (var place in IsSmall ? tenants : tenants.Append("default:2"))
                 await WriteCommandsAsync(place, CollectionContent.Writes, CollectionContent.Reads);
         }
 
         if (ReleasedHost.HasLevel4(release))
             await WriteLevel4Async();
+        if (ReleasedHost.HasLevel5(release))
+            await WriteScriptsAsync();
         await WriteLocksAsync();
         await WriteQuotasAsync();
         // Its partitions are divided while the other tenants are written.
@@ -98,7 +103,7 @@ internal sealed class StoredContent(RealCluster cluster, IReadOnlyList<string> t
         string[][] writes =
         [
             ["SET", "empty", ""], ["SET", "text", $"h\u00e9llo, \u4e16\u754c, \r\n and \0 of {tenant}"], ["SET", "kilobyte", Long(1_000)],
-                ["SET", "page", Long(70_000)], ["SET", "megabyte", Long(1_100_000)],
+                ["SET", "page", Long(70_000)], ["SET", "megabyte", Long(IsSmall ? 1 : 1_100_000)],
             ["SET", $"long key {new string('k', 200)}", "1"], ["INCRBY", "counter", "41"], ["INCR", "counter"], ["INCRBYFLOAT", "float", "1.5"],
                 ["SET", "appended", "a"], ["APPEND", "appended", "b"], ["SETRANGE", "range", "3", "x"],
             ["SET", "deleted", "1"], ["DEL", "deleted"], ["SET", "short", "1", "PX", "1"], ["SET", "far", "1", "EXAT", Far],
@@ -133,10 +138,22 @@ internal sealed class StoredContent(RealCluster cluster, IReadOnlyList<string> t
         await WriteRollbackAsync();
         await CreateAsync("counted", """{"maxElements":300}""");
         await WriteCommandsAsync("counted", [$"RPUSH list {string.Join(' ', Enumerable.Range(0, 300))}"], ["RPUSH list more", "LLEN list"]);
-        foreach (var tenant in new[] { "default", "split" })
+        foreach (var tenant in tenants.Intersect(["default", "split"]))
         {
             await WriteCommandsAsync(tenant, CollectionContent.RunWrites, CollectionContent.RunReads);
             Questions.AddRange([$"{tenant} TYPE {{mail}}:due", $"{tenant} ZCARD {{long}}:due", $"{tenant} ZADD {{mail}}:due 1 refused"]);
+        }
+    }
+
+    /// <summary>Commits a script in one partition, and as a transaction of several.</summary>
+    private async Task WriteScriptsAsync()
+    {
+        const string Script = "for i = 1, 8 do redis.call('XADD', 'script-log', 'MAXLEN', 5, '*', 'n', redis.call('INCRBY', 'script-' .. i, i)) end";
+        foreach (var tenant in new[] { "default", "carts" })
+        {
+            using var client = await ConnectAsync(tenant);
+            await RequireAsync(client, "EVAL", Script, "0");
+            Questions.AddRange([$"{tenant} XRANGE script-log - +", Question.Write(tenant, "EVAL", "return redis.call('GET', 'script-8')", "0")]);
         }
     }
 

@@ -13,7 +13,7 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// with <c>require</c>. No request fails twice in a row, and no acknowledged write is lost.
 /// </summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Releases)]
 [SupportedOSPlatform("linux")]
 public sealed class TlsSwitchTests(ITestOutputHelper output) : IDisposable
 {
