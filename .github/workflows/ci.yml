@@ -67,7 +67,7 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 22
-      # The gate installs MinIO and actionlint with micromamba, and Azurite with npm.
+      # The scripts install MinIO and actionlint with micromamba, and Azurite with npm.
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
@@ -77,3 +77,47 @@ jobs:
         run: .ci/run
       - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
         run: .ci/soak --minutes 60 --mutants 40
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: gate
+          path: artifacts/ci
+          if-no-files-found: ignore
+
+  # Each part of .ci/wide has a machine of its own. TierTests compares the list with .ci/stages.
+  wide:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [browser, cli, drills, emulators, faults, machines, objects, packages, proxy, redis, releases]
+    runs-on: ubuntu-24.04
+    container:
+      image: debian:12
+      options: --init
+    timeout-minutes: 60
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates curl git libicu72 procps tzdata zlib1g-dev
+      - uses: actions/checkout@v5
+        with:
+          # The tests of upgrades build released commits.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-dotnet@v5
+        with:
+          global-json-file: global.json
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+          generate-run-shell: false
+      - run: .ci/wide ${{ matrix.part }}
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: wide-${{ matrix.part }}
+          path: artifacts/ci
+          if-no-files-found: ignore

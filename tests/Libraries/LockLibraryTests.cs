@@ -8,7 +8,7 @@ namespace RaftKv.Tests.Libraries;
 
 /// <summary>The libraries hide a failed renewal, so the tests wait until the stored expiry moves. No test waits for a lock to expire.</summary>
 [Collection(Servers.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Redis)]
 public sealed class LockLibraryTests(Servers servers)
 {
     private static readonly TimeSpan Expiry = TimeSpan.FromMinutes(10);

@@ -44,7 +44,7 @@ public sealed class ObjectServer : IAsyncDisposable
             ["AWS_ACCESS_KEY_ID"] = User, ["AWS_SECRET_ACCESS_KEY"] = Secret, ["AWS_SESSION_TOKEN"] = "", ["AWS_EC2_METADATA_DISABLED"] = "true",
         };
 
-    /// <summary>True if tests should skip. The gate requires the stores, so a failed installation fails their tests.</summary>
+    /// <summary>True if tests should skip. <c>.ci/wide</c> requires the stores, so a failed installation fails their tests.</summary>
     public static bool IsMissing(string scheme) => FindProgram(scheme) is null
         && Environment.GetEnvironmentVariable("REQUIRED_OBJECT_STORES")?.Contains(scheme, StringComparison.Ordinal) != true;
 

@@ -5,7 +5,7 @@ using Xunit;
 namespace RaftKv.Tests.Jepsenish.Loads;
 
 /// <summary>A request with wrong arguments would be refused in each case, and so search nothing.</summary>
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Machines)]
 public sealed class LoadRequestTests : IDisposable
 {
     private readonly RealCluster _cluster = new(Directory.CreateTempSubdirectory("raftkv-requests-").FullName, RealCluster.BuiltServer(), nodes: 1);

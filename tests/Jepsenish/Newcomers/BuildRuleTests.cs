@@ -8,7 +8,7 @@ using Xunit;
 namespace RaftKv.Tests.Jepsenish.Newcomers;
 
 /// <summary>What a later SDK or advisory does to a small project with the repository's build settings.</summary>
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Packages)]
 public sealed partial class BuildRuleTests : IDisposable
 {
     private const string Lint = "-p:RaftKvLint=true";

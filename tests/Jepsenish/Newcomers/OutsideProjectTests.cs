@@ -13,7 +13,7 @@ namespace RaftKv.Tests.Jepsenish.Newcomers;
 /// our dependencies must not make ambiguous, and an older Microsoft.Extensions package than the latest.
 /// </summary>
 [Collection(PackageUsers.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Packages)]
 public sealed class OutsideProjectTests(Packages packages)
 {
     /// <summary>A single node with default options. The type of the request's id is defined in RaftKv.Consensus.</summary>

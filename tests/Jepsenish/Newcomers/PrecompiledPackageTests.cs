@@ -7,7 +7,7 @@ namespace RaftKv.Tests.Jepsenish.Newcomers;
 
 /// <summary>The package RaftKv gives its precompiled assemblies only to applications that can use them.</summary>
 [Collection(PackageUsers.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Packages)]
 public sealed class PrecompiledPackageTests(Packages packages)
 {
     /// <summary>Leaves room for the keepers, which can run before the first write on a busy machine. Plain assemblies need more.</summary>

@@ -14,7 +14,7 @@ namespace RaftKv.Tests.Jepsenish.Newcomers;
 /// ones may be in use.
 /// </summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Packages)]
 public sealed partial class ReadmeTests(ITestOutputHelper output) : IDisposable
 {
     private const int NotInstalled = 127;

@@ -14,7 +14,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>Three processes of <c>samples/Bookings</c>. It is one test because the starts of the processes take most of its time.</summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Drills)]
 [SupportedOSPlatform("linux")]
 public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
 {

@@ -10,7 +10,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>A torn end of the log is removed at recovery. Damage before the end is detected, and damaged data is never served.</summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Machines)]
 [SupportedOSPlatform("linux")]
 public class DamagedDiskTests(ITestOutputHelper output)
 {

@@ -10,7 +10,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>A process without free descriptors continues, and serves clients again as soon as descriptors are free. Linux only.</summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Machines)]
 [SupportedOSPlatform("linux")]
 public sealed partial class DescriptorTests
 {

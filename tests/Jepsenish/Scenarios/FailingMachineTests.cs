@@ -11,7 +11,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>Nodes with hanging or failing disks and wrong clocks. Needs a C compiler.</summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Faults)]
 [SupportedOSPlatform("linux")]
 public class FailingMachineTests(ITestOutputHelper output)
 {

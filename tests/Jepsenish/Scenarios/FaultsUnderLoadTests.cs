@@ -22,20 +22,25 @@ public class FaultsUnderLoadTests(ITestOutputHelper output)
     public Task The_leader_is_killed_twice() => RunAsync((Fault.KillLeader, TimeSpan.FromSeconds(2)), (Fault.KillLeader, TimeSpan.Zero));
 
     [SkippableFact]
+    [Trait(Tier.Name, Tier.Wide.Faults)]
     public Task Any_node_is_killed_and_then_a_majority() =>
     RunAsync((Fault.KillAny, TimeSpan.FromSeconds(1)), (Fault.KillMajority, TimeSpan.FromSeconds(1)));
 
     [SkippableFact]
+    [Trait(Tier.Name, Tier.Wide.Faults)]
     public Task All_nodes_are_killed_at_once() => RunAsync((Fault.KillAll, TimeSpan.FromMilliseconds(200)), (Fault.KillAll, TimeSpan.Zero));
 
     [SkippableFact]
+    [Trait(Tier.Name, Tier.Wide.Faults)]
     public Task The_leader_is_frozen_for_five_seconds() => RunAsync((Fault.PauseLeader, TimeSpan.FromSeconds(5)));
 
     [SkippableFact]
+    [Trait(Tier.Name, Tier.Wide.Faults)]
     public Task A_node_restarts_in_a_loop_and_another_is_stopped_for_maintenance() =>
     RunAsync((Fault.RestartLoop, TimeSpan.Zero), (Fault.Terminate, TimeSpan.FromSeconds(1)));
 
     [SkippableFact]
+    [Trait(Tier.Name, Tier.Wide.Faults)]
     public async Task Clients_without_data_learn_each_outcome_while_nodes_are_killed_and_frozen()
     {
         var hold = TimeSpan.FromSeconds(2);

@@ -11,7 +11,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 /// lives, and continues without noticing (Kleppmann, "How to do distributed locking").
 /// </summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Faults)]
 [SupportedOSPlatform("linux")]
 public class FencingTests
 {

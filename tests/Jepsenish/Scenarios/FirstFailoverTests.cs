@@ -9,7 +9,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>Counts the methods that real processes compile in their first failover, by the map that the runtime writes for profilers.</summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Faults)]
 [SupportedOSPlatform("linux")]
 public sealed class FirstFailoverTests(ITestOutputHelper output) : IDisposable
 {

@@ -10,7 +10,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>A node with a full disk refuses writes, serves reads, and recovers by itself. Needs the right to mount a file system.</summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Machines)]
 [SupportedOSPlatform("linux")]
 public class FullDiskTests(ITestOutputHelper output)
 {

@@ -10,7 +10,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>Nodes whose network is partitioned, slow or corrupt.</summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Faults)]
 [SupportedOSPlatform("linux")]
 public class PartitionTests(ITestOutputHelper output)
 {

@@ -8,7 +8,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>A node whose cluster has lost its majority goes on alone after <c>raftkv recover</c>.</summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Drills)]
 [SupportedOSPlatform("linux")]
 public class RecoverTests
 {

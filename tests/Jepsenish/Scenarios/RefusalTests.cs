@@ -7,7 +7,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>For an operator's mistake the server prints one line that names the cause, and ends with an exit code other than 0.</summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Machines)]
 [SupportedOSPlatform("linux")]
 public class RefusalTests
 {

@@ -11,7 +11,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 /// written under the previous refusals. Linux only.
 /// </summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Machines)]
 [SupportedOSPlatform("linux")]
 public class RefusedCallTests(ITestOutputHelper output)
 {

@@ -9,7 +9,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>The process of a node that has found its cluster by a search, after its removal.</summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Drills)]
 [SupportedOSPlatform("linux")]
 public class RemovedNodeTests
 {

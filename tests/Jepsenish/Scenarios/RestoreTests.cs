@@ -12,7 +12,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>Restores with real processes, of which some are killed meanwhile.</summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Drills)]
 [SupportedOSPlatform("linux")]
 public class RestoreTests
 {

@@ -8,7 +8,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>A node's data directory is replaced by an older copy, which lacks acknowledged writes.</summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Faults)]
 [SupportedOSPlatform("linux")]
 public class SetBackDirectoryTests
 {

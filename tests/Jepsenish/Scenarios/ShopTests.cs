@@ -13,7 +13,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 /// because the starts of the processes take most of its time.
 /// </summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Drills)]
 [SupportedOSPlatform("linux")]
 public sealed class ShopTests : IDisposable
 {

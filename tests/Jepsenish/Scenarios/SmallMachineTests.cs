@@ -7,7 +7,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>A node adapts its defaults to the memory of its process, or refuses to start.</summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Machines)]
 [SupportedOSPlatform("linux")]
 public sealed class SmallMachineTests : IDisposable
 {

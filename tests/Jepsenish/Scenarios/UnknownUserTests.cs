@@ -8,7 +8,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 
 /// <summary>A node runs as a user that has neither HOME nor an entry in /etc/passwd, as in some containers.</summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Machines)]
 [SupportedOSPlatform("linux")]
 public sealed class UnknownUserTests : IDisposable
 {

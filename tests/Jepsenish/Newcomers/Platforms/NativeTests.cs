@@ -6,7 +6,7 @@ namespace RaftKv.Tests.Jepsenish.Newcomers.Platforms;
 
 /// <summary>Runs the packages on the system of this machine, which needs only the SDK.</summary>
 [Collection(PackageUsers.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Packages)]
 public sealed class NativeTests(Platform platform, ITestOutputHelper output) : PlatformTests(platform, output), IClassFixture<Platform>
 {
     [Fact]

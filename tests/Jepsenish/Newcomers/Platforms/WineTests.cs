@@ -6,7 +6,7 @@ namespace RaftKv.Tests.Jepsenish.Newcomers.Platforms;
 
 /// <summary>Runs the packages as win-x64. TLS is left out, because Wine 8 cannot create the keys.</summary>
 [Collection(PackageUsers.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Emulators)]
 public sealed class WineTests(WinePlatform platform, ITestOutputHelper output) : PlatformTests(platform, output), IClassFixture<WinePlatform>
 {
     [SkippableFact]

@@ -12,7 +12,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios.Procedures;
 /// A row takes over the cluster of the row before, unless that one has failed or has another setup. Each row can also run alone.
 /// </summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Drills)]
 [TestCaseOrderer("RaftKv.Tests.Jepsenish.Scenarios.Procedures.ProcedureTests+TableOrder", "RaftKv.Tests.Jepsenish")]
 public sealed class ProcedureTests(ProcedureTests.SharedShop shared, ITestOutputHelper output) : IClassFixture<ProcedureTests.SharedShop>
 {

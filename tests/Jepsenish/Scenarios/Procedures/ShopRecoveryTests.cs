@@ -10,7 +10,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios.Procedures;
 
 /// <summary>The workers of <c>samples/Shop</c> keep running while all its instances are lost, and are restored at the same addresses.</summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Drills)]
 [SupportedOSPlatform("linux")]
 public sealed class ShopRecoveryTests(ITestOutputHelper output)
 {

@@ -8,7 +8,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios.Procedures;
 
 /// <summary>Three instances of <c>samples/Shop</c> with data, and waves of workers without, while customers order at all of them.</summary>
 [Collection(RealProcesses.Name)]
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Drills)]
 [SupportedOSPlatform("linux")]
 public sealed class ShopWorkerTests(ITestOutputHelper output)
 {

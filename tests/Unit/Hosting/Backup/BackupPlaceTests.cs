@@ -16,7 +16,7 @@ using static RaftKv.Tests.Harness.Wait;
 namespace RaftKv.Tests.Unit.Hosting.Backup;
 
 /// <summary>Backups in MinIO and Azurite, through the SDKs.</summary>
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Objects)]
 public sealed class BackupPlaceTests(ObjectServers servers) : IClassFixture<ObjectServers>
 {
     [SkippableTheory]

@@ -7,7 +7,7 @@ using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Cli;
 
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Cli)]
 public class CompletionTests
 {
     [SkippableTheory]

@@ -11,7 +11,7 @@ namespace RaftKv.Tests.Unit.Server.Cli;
 /// <summary>
 /// <c>raftkv lock run</c> as a process with a simulated node: signals, kills, and nodes that do not answer for a while.
 /// </summary>
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Cli)]
 public sealed class LockRunTests
 {
     private const string Held = """{"isHeld":true,"isWaiting":false,"fencingToken":7,"holder":"me","heldSince":null}""";

@@ -9,7 +9,7 @@ namespace RaftKv.Tests.Unit.Server.Cli;
 /// The environment does not change the behaviour of a command: proxies, variables, files in the working directory, the
 /// terminal.
 /// </summary>
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Cli)]
 public sealed class ProgramTests : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-test-").FullName;

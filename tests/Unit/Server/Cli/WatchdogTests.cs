@@ -6,7 +6,7 @@ using static RaftKv.Tests.Harness.Wait;
 namespace RaftKv.Tests.Unit.Server.Cli;
 
 /// <summary>The watchdog of <c>raftkv lock run</c> in unusual surroundings. <see cref="LockRunTests"/> has the usual ones.</summary>
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Cli)]
 public sealed class WatchdogTests
 {
     private readonly string _marker = $"test-{Guid.NewGuid():N}";

@@ -7,7 +7,7 @@ using static Microsoft.Playwright.Assertions;
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>The console's keys with busy clients, many tabs, lost connections and passing time.</summary>
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Browser)]
 public sealed class ConsoleKeysTests(Browser browser) : IClassFixture<Browser>
 {
     [BrowserFact]

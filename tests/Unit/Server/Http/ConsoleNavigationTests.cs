@@ -7,7 +7,7 @@ using static Microsoft.Playwright.Assertions;
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>The console's views and their addresses.</summary>
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Browser)]
 public sealed class ConsoleNavigationTests(Browser browser) : IClassFixture<Browser>
 {
     private const string Odd = "a/<img src=x> &key=#?%2F+ä";

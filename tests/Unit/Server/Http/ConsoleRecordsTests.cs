@@ -7,7 +7,7 @@ using static Microsoft.Playwright.Assertions;
 namespace RaftKv.Tests.Unit.Server.Http;
 
 /// <summary>The console's tree of prefixes, its table of records, and its lookups.</summary>
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Browser)]
 public sealed class ConsoleRecordsTests(Browser browser) : IClassFixture<Browser>
 {
     [BrowserFact]

@@ -53,6 +53,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
     }
 
     [BrowserFact]
+    [Trait(Tier.Name, Tier.Wide.Browser)]
     public async Task The_page_shows_the_cluster_and_edits_keys()
     {
         await using var node = await HttpNode.StartAsync(view => view with { Describe = Describe });
@@ -111,6 +112,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
     }
 
     [BrowserFact]
+    [Trait(Tier.Name, Tier.Wide.Browser)]
     public async Task The_page_shows_locks_of_a_tenant()
     {
         await using var node = await HttpNode.StartAsync(view => view with { Describe = Describe });
@@ -127,6 +129,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
     }
 
     [BrowserFact]
+    [Trait(Tier.Name, Tier.Wide.Browser)]
     public async Task The_page_shows_failovers_moves_and_transactions_in_doubt()
     {
         await using var node = await HttpNode.StartAsync();
@@ -147,6 +150,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
     }
 
     [BrowserFact]
+    [Trait(Tier.Name, Tier.Wide.Browser)]
     public async Task A_telephone_shows_the_durations_of_failovers_with_their_dates_in_UTC()
     {
         await using var node = await HttpNode.StartAsync();
@@ -168,6 +172,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
     }
 
     [BrowserFact]
+    [Trait(Tier.Name, Tier.Wide.Browser)]
     public async Task A_missing_node_has_its_age_and_is_replaced_only_behind_a_question()
     {
         var cluster = Describe();
@@ -186,6 +191,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
     }
 
     [BrowserFact]
+    [Trait(Tier.Name, Tier.Wide.Browser)]
     public async Task The_page_shows_one_request_a_minute_and_free_disk_and_memory()
     {
         long[] requests = [.. Enumerable.Range(0, 300).Select(second => second % 60 == 30 ? 1L : 0)];
@@ -203,6 +209,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
     }
 
     [BrowserFact]
+    [Trait(Tier.Name, Tier.Wide.Browser)]
     public async Task The_requests_of_the_page_and_streams_are_not_load()
     {
         using var metrics = new NodeMetrics("n1");
@@ -215,6 +222,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
     }
 
     [BrowserFact]
+    [Trait(Tier.Name, Tier.Wide.Browser)]
     public async Task The_page_finds_a_node_that_was_restarted()
     {
         var port = FreePorts.Take();
@@ -234,6 +242,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
     }
 
     [BrowserFact]
+    [Trait(Tier.Name, Tier.Wide.Browser)]
     public async Task The_page_asks_for_a_token()
     {
         await using var node = await HttpNode.StartAsync(RequireToken);
@@ -250,6 +259,7 @@ public sealed class ConsoleTests(Browser browser) : IClassFixture<Browser>, IDis
     }
 
     [BrowserFact]
+    [Trait(Tier.Name, Tier.Wide.Browser)]
     public async Task The_page_offers_what_the_role_of_the_token_allows()
     {
         using var executor = new MemoryExecutor();

@@ -12,7 +12,7 @@ using static Microsoft.Playwright.Assertions;
 namespace RaftKv.Tests.Unit.Server.Mapping;
 
 /// <summary>The console inside an application with a cookie login. Only one of three instances maps it.</summary>
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Browser)]
 public sealed class MappedConsoleTests(Browser browser) : IClassFixture<Browser>
 {
     [BrowserFact]

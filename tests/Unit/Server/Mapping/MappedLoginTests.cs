@@ -11,7 +11,7 @@ using static Microsoft.Playwright.Assertions;
 namespace RaftKv.Tests.Unit.Server.Mapping;
 
 /// <summary>The login of an application in a browser.</summary>
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Browser)]
 public sealed class MappedLoginTests(Browser browser) : IClassFixture<Browser>
 {
     [BrowserFact]

@@ -17,7 +17,7 @@ using static Microsoft.Playwright.Assertions;
 namespace RaftKv.Tests.Unit.Server.Proxies;
 
 /// <summary>The command and the console behind nginx, with the block of the guide and with careless ones.</summary>
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Proxy)]
 public sealed class NginxTests(Browser browser) : IClassFixture<Browser>, IDisposable
 {
     private const string Dots = "../../orders";

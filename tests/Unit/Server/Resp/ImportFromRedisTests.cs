@@ -14,7 +14,7 @@ using static RaftKv.Tests.Harness.Wait;
 namespace RaftKv.Tests.Unit.Server.Resp;
 
 /// <summary>Runs the shell lines of docs/guide/from-redis.md against a redis-server and a node, and expects the output on that page.</summary>
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Redis)]
 [SupportedOSPlatform("linux")]
 public sealed class ImportFromRedisTests : IDisposable
 {

@@ -12,7 +12,7 @@ namespace RaftKv.Tests.Unit.Server.Resp;
 /// Sends the same random commands to redis-server 7.0 and to a node, on three connections. The replies are equal byte for byte, except for the
 /// order of fields. The commands avoid the differences that the manual lists.
 /// </summary>
-[Trait(Tier.Name, Tier.Gate)]
+[Trait(Tier.Name, Tier.Wide.Redis)]
 public sealed partial class RedisComparisonTests
 {
     private const string Program = "/usr/bin/redis-server";
