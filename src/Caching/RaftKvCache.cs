@@ -1,9 +1,9 @@
 using System.Buffers;
 using System.Text;
 using Microsoft.Extensions.Caching.Distributed;
-using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Caching;
 
@@ -186,10 +186,9 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
                 // The calls that find the tenant full take turns. The first one makes room for the others.
                 var waiting = turn.WaitAsync(token);
                 // The pool soon replaces a thread that waits for a task, but not one that waits in the semaphore.
-#pragma warning disable CA1849 // an asynchronous wait continues on the pool, whose threads may all be blocked in such calls
+                // An asynchronous wait continues on the pool, whose threads may all be blocked in such calls.
                 if (mayBlock)
-                    waiting.ForBlocking().Wait(CancellationToken.None);
-#pragma warning restore CA1849
+                    BlockedCaller.Wait(waiting);
                 await waiting.ConfigureAwait(false);
             }
 

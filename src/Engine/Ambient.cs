@@ -18,6 +18,8 @@ public static class Ambient
 
     public static TimeProvider Time => s_simulator?.Time ?? TimeProvider.System;
 
+    public static int ProcessorCount => s_simulator is null ? Environment.ProcessorCount : 2;
+
     /// <summary>Random numbers that need not be secret.</summary>
     public static Random Random => s_simulator?.Random ?? Random.Shared;
 
@@ -51,8 +53,15 @@ public static class Ambient
             ThreadPool.UnsafeQueueUserWorkItem(work, state, preferLocal: false);
     }
 
-    /// <summary>Continues the awaiting method behind the waiting work of the thread pool.</summary>
-    public static YieldAwaiter Yield() => default;
+    /// <summary>Lets the waiting work of the thread pool go first.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    public static async ValueTask Yield()
+    {
+        if (s_simulator is null)
+            await Task.Yield();
+        else
+            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+    }
 
     /// <summary>Returns a task on which this thread may block. A simulation has one thread, so it first runs the task to its end.</summary>
     public static T ForBlocking<T>(this T task)
@@ -113,21 +122,4 @@ public static class Ambient
     private static Action Bind<T>(Action<T> work, T state) => () => work(state);
 
     private static void RunToEnd(ISimulator simulator, Task task) => simulator.RunUntil(() => task.IsCompleted);
-
-#pragma warning disable CA1822 // the compiler needs members of an instance
-    /// <summary>The result of <see cref="Yield"/>.</summary>
-    public readonly struct YieldAwaiter : INotifyCompletion
-    {
-        public bool IsCompleted => false;
-
-        public YieldAwaiter GetAwaiter() => this;
-
-        public void OnCompleted(Action continuation) => Post(static next => next(), continuation);
-
-        public void GetResult()
-        {
-            // A yield has no result.
-        }
-    }
-#pragma warning restore CA1822
 }

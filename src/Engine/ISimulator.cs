@@ -15,6 +15,9 @@ public interface ISimulator
     /// <summary>Runs other events until a condition holds.</summary>
     void RunUntil(Func<bool> condition);
 
+    /// <summary>Keeps an object whose collection would make a run depend on the garbage collector.</summary>
+    void KeepAlive(object item);
+
     /// <summary>Returns a view of a channel whose waiting readers and writers continue as events.</summary>
     Channel<T> Adopt<T>(Channel<T> channel);
 }

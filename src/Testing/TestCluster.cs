@@ -32,6 +32,8 @@ public sealed class TestCluster : IAsyncDisposable
     /// <summary>Maximum time for which <see cref="Leader"/> waits for an election.</summary>
     private static readonly TimeSpan MaxElection = TimeSpan.FromSeconds(30);
 
+    private static readonly TimeSpan MaxSettling = TimeSpan.FromSeconds(5);
+
     private readonly SemaphoreSlim _advancing = new(1);
     private readonly ConcurrentQueue<RaftKvClient> _clients = new();
     private bool _hasCommands;
@@ -47,7 +49,7 @@ public sealed class TestCluster : IAsyncDisposable
         {
             var options = new RaftKvOptions
             {
-                Groups = 2, Shards = 1, LogSegmentBytes = 1 << 20, CheckpointBytes = 16 << 20, RetainedLogBytes = 4 << 20, HasOwnMemory = true,
+                Groups = 2, Shards = 1, LogSegmentBytes = 1 << 20, CheckpointBytes = 16 << 20, RetainedLogBytes = 4 << 20,
             };
             configure?.Invoke(options);
             _hasCommands |= options.Commands.Names.Any();
@@ -78,7 +80,7 @@ public sealed class TestCluster : IAsyncDisposable
         }
     }
 
-    /// <summary>Starts a cluster and waits until every node serves requests, and the replicas are in their final places.</summary>
+    /// <summary>Starts a cluster and waits until every node serves requests. It also gives the replicas up to 5 s to reach their places.</summary>
     /// <param name="nodes">Number of nodes, from 1 to 7. One is enough for most tests, and three to test failures.</param>
     /// <param name="configure">Changes options of each node, such as <see cref="RaftKvOptions.RequestTimeout"/>. Names, members and
     /// directories are those of the test cluster.</param>
@@ -157,7 +159,7 @@ public sealed class TestCluster : IAsyncDisposable
     private async Task SettleAsync()
     {
         List<RaftKvNode> nodes = [.. Nodes.Select(n => n.Node)];
-        for (var began = Ambient.Time.GetTimestamp(); !Settling.IsSettled(nodes) && Ambient.Time.GetElapsedTime(began) < MaxElection;)
+        for (var began = Ambient.Time.GetTimestamp(); !Settling.IsSettled(nodes) && Ambient.Time.GetElapsedTime(began) < MaxSettling;)
             await Task.Delay(TimeSpan.FromMilliseconds(1), Ambient.Time).ConfigureAwait(false);
     }
 

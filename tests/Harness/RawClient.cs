@@ -44,14 +44,14 @@ public sealed class RawClient : IFrameChannel, IDisposable
     /// <summary>True as soon as the node has decided to close the connection. <see cref="Closed"/> follows on another thread.</summary>
     public bool IsClosedByNode { get; private set; }
 
-    public Task Closed => _closed.Task.WaitAsync(Wait.Patience);
+    public Task Closed => _closed.Task.WithPatience();
 
     /// <summary>Returns after the node has welcomed or dismissed the client.</summary>
     public static async Task<RawClient> ConnectAsync(RaftKvNode node, string tenant, string token)
     {
         var client = new RawClient(node) { Tenant = tenant, Route = (await ListRoutesAsync(node, tenant))[0] };
         new ClientHello("raw", tenant, token).SendTo(client);
-        await client._greeted.Task.WaitAsync(Wait.Patience);
+        await client._greeted.Task.WithPatience();
         return client;
     }
 
@@ -60,7 +60,7 @@ public sealed class RawClient : IFrameChannel, IDisposable
     {
         using var client = new RawClient(port);
         new ClientHello("raw", tenant, token).SendTo(client);
-        await client._greeted.Task.WaitAsync(Wait.Patience);
+        await client._greeted.Task.WithPatience();
         return client.Goodbye;
     }
 
@@ -187,6 +187,6 @@ public sealed class RawClient : IFrameChannel, IDisposable
             Id = _lastId, Type = type, HasDates = Route != PartitionRoute.Catalogue, TimeoutMilliseconds = milliseconds, Group = Route.Group,
             Tenant = Encoding.UTF8.GetBytes(Tenant), Command = command,
         }.SendTo(this);
-        return answer.Task.WaitAsync(Wait.Patience);
+        return answer.Task.WithPatience();
     }
 }

@@ -34,6 +34,12 @@ public static class Wait
             throw Never(text);
     }
 
+    /// <summary>Returns a task that fails if the given one outlasts <see cref="Patience"/>, also in simulated time.</summary>
+    public static Task WithPatience(this Task task) => task.WaitAsync(Patience, Ambient.Time);
+
+    /// <inheritdoc cref="WithPatience(Task)"/>
+    public static Task<T> WithPatience<T>(this Task<T> task) => task.WaitAsync(Patience, Ambient.Time);
+
     /// <summary>Pauses a loop that does more than check a condition.</summary>
     public static Task PauseAsync() => Task.Delay(Pause, Ambient.Time);
 

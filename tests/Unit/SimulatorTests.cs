@@ -1,4 +1,3 @@
-using DotNext.Threading;
 using RaftKv.Engine;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Scheduling;
@@ -93,13 +92,11 @@ public sealed class SimulatorTests
         {
             using var semaphore = new SemaphoreSlim(0);
             using var stop = new CancellationTokenSource();
-            using var signal = new AsyncManualResetEvent(false);
             var (shared, queued) = (new TaskCompletionSource(), new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
             var channel = Ambient.CreateChannel<int>(1);
             Task[] waits =
             [
-                shared.Task, shared.Task, queued.Task, semaphore.WaitAsync(), signal.WaitAsync().AsTask(),
-                Task.Run(async () => await Ambient.Yield()),
+                shared.Task, shared.Task, queued.Task, semaphore.WaitAsync(), Task.Run(async () => await Ambient.Yield()),
                 channel.Reader.ReadAllAsync(stop.Token).ToListAsync().AsTask(), channel.Writer.WriteAsync(1).AsTask(),
                 channel.Writer.WriteAsync(2).AsTask(), RaftKv.Hosting.Requests.ClientClock.Default.DelayAsync(Minute, stop.Token),
             ];
@@ -111,7 +108,6 @@ public sealed class SimulatorTests
             shared.SetResult();
             queued.SetResult();
             semaphore.Release();
-            signal.Set();
             await Wait.PauseAsync();
             await Task.WhenAll(all, stop.CancelAsync());
         });

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 
 namespace RaftKv.Consensus.Tenants;
 
@@ -55,7 +56,9 @@ public sealed class TenantLimiters(IClock clock)
     public object AcquireUntilCollected(string tenant, out TenantLimiter limiter)
     {
         limiter = Acquire(tenant);
-        return new User(this, limiter);
+        var user = new User(this, limiter);
+        Ambient.Simulator?.KeepAlive(user);
+        return user;
     }
 
     /// <summary>

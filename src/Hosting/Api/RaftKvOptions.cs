@@ -570,7 +570,7 @@ public sealed class RaftKvOptions
     internal bool OwnsProcess { get; init; }
 
     /// <summary>True for a node of a test, whose memory budget must not depend on the other nodes of the process.</summary>
-    internal bool HasOwnMemory { get; init; }
+    internal bool HasOwnMemory { get; set; }
 
     /// <summary>Memory from which the default sizes of queues follow. A small <see cref="MemoryBytes"/> acts like a small process.</summary>
     internal long SizingBytes => MemoryBytes > 0 && MemoryBytes < MemoryDefaults.Available / 2 ? 2 * MemoryBytes : MemoryDefaults.Available;

@@ -47,6 +47,21 @@ internal sealed class BlockedCaller
         }
     }
 
+    /// <summary>Blocks this thread until a task has ended. A simulation runs other callers on it meanwhile, which are not blocked.</summary>
+    public static void Wait(Task task)
+    {
+        var caller = _current;
+        _current = null;
+        try
+        {
+            task.ForBlocking().Wait();
+        }
+        finally
+        {
+            _current = caller;
+        }
+    }
+
     /// <summary>Executes a continuation on the waiting thread; on the pool if that thread has stopped to wait.</summary>
     public void Continue(IThreadPoolWorkItem work)
     {
@@ -98,10 +113,7 @@ internal sealed class BlockedCaller
                 wake = _wake = new TaskCompletionSource();
             }
 
-            // A simulation runs other callers on this thread meanwhile.
-            _current = null;
-            wake.Task.ForBlocking().Wait();
-            _current = this;
+            Wait(wake.Task);
         }
     }
 }

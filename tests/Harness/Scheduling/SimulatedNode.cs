@@ -19,9 +19,11 @@ internal sealed class SimulatedNode(Simulator simulator, RaftKvOptions options, 
 
     private string Address => options.Members.Single(member => member.Name == Name).Address;
 
+    /// <summary>Starts the node. The run fails if the node ever ends by itself.</summary>
     public Task StartAsync()
     {
         Node = new RaftKvNode(options, files: _disk);
+        _ = WatchAsync(Node.Failure);
         return Node.Lifecycle.OpenAsync(loggers, CancellationToken.None);
     }
 
@@ -40,4 +42,10 @@ internal sealed class SimulatedNode(Simulator simulator, RaftKvOptions options, 
 
     /// <summary>Makes the stopped node the only member of its cluster, like <c>raftkv recover</c>.</summary>
     public Task<IReadOnlyList<string>> RecoverAsync() => SurvivorRecovery.Open(options.DataDirectory, options, _disk).RunAsync(default);
+
+    private async Task WatchAsync(Task<string> failure)
+    {
+        if (await failure is not Killed and var reason)
+            simulator.Post(() => throw new SimulationViolationException($"node {Name} has failed: {reason}"));
+    }
 }

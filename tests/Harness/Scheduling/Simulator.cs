@@ -24,6 +24,7 @@ internal sealed class Simulator : INodeSimulator
     private readonly SeededRandom _delays;
     private readonly MachineClock _clock;
     private readonly List<SteppedDriver> _drivers = [];
+    private readonly List<object> _kept = [];
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Action<Action> _post;
     private ExecutionContext _root = null!;
@@ -80,6 +81,8 @@ internal sealed class Simulator : INodeSimulator
         if (_failure is not null)
             throw new SimulationViolationException($"the simulation has failed: {_failure.Message}");
     }
+
+    public void KeepAlive(object item) => _kept.Add(item);
 
     public Channel<T> Adopt<T>(Channel<T> channel) => new EventChannel<T>(channel);
 

@@ -144,7 +144,7 @@ public sealed partial class CollectionHandleTests : IAsyncLifetime
             await Tenant.Hash($"cart:{user}").IncrementAsync("rye", 1);
         }
 
-        await Task.WhenAll(CountAsync(3), OrderAsync("ada"), OrderAsync("ada"), CountAsync(1), OrderAsync("bob")).WaitAsync(Wait.Patience);
+        await Task.WhenAll(CountAsync(3), OrderAsync("ada"), OrderAsync("ada"), CountAsync(1), OrderAsync("bob")).WithPatience();
         Assert.Equal(("[rye, 2] [tea, 4]", 4L), (string.Join(' ', await Tenant.Hash("sold").ScanAsync().ToListAsync()), await sales.CountAsync()));
 
         Task OrderAsync(string user) => Tenant.TransactAsync(async tx =>

@@ -227,7 +227,7 @@ public sealed class QueueChannelTests : IAsyncLifetime
     private async Task<Task<bool>[]> EnqueueAsync(TenantQueue<string> queue, string[] values)
     {
         var first = queue.EnqueueAsync("first");
-        await _first.Task.WaitAsync(Patience);
+        await _first.Task.WithPatience();
         var calls = Array.ConvertAll(values, value => queue.EnqueueAsync(value).AsTask());
         _release.SetResult();
         await first;

@@ -50,7 +50,7 @@ public sealed class QueueOrderTests : IAsyncLifetime
         var late = new TaskCompletionSource<Operation>(TaskCreationOptions.RunContinuationsAsynchronously);
         _executor.Keeps = vote => vote.Route.Group == GroupOf(key) && late.TrySetResult(vote);
         var slow = WriteAsync("slow", key, queue);
-        var kept = await late.Task.WaitAsync(Patience);
+        var kept = await late.Task.WithPatience();
         await WriteAsync("fast", key, queue);
         _executor.Submit(kept);
         await slow;
@@ -72,7 +72,7 @@ public sealed class QueueOrderTests : IAsyncLifetime
     public async Task Each_of_three_groups_votes_once_and_the_sharing_group_votes_last()
     {
         var middle = Enumerable.Range(0, 100).Select(i => $"t{i}").First(tag => GroupOf(tag) > GroupOf(_low) && GroupOf(tag) < GroupOf(_high));
-        await WriteAsync("m", _high, _low, middle).WaitAsync(Patience);
+        await WriteAsync("m", _high, _low, middle).WithPatience();
         Assert.Equal([(GroupOf(_low), false), (GroupOf(_high), false), (GroupOf(middle), true)], _executor.Votes.ToList());
         Assert.Equal(["m"], await ListAsync(middle));
     }

@@ -150,7 +150,7 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
         await _cluster.Nodes[0].Node.DisposeAsync();
         await Assert.ThrowsAsync<UnavailableException>(() => processing);
         await Assert.ThrowsAsync<UnavailableException>(() => waiting);
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => AwaitStopAsync(new(), held.Lost).WaitAsync(Wait.Patience));
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => AwaitStopAsync(new(), held.Lost).WithPatience());
         await held.DisposeAsync();
     }
 

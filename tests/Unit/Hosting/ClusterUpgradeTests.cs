@@ -26,7 +26,7 @@ public sealed class ClusterUpgradeTests
         await Wait.UntilAsync(() => cluster.Nodes.All(n => n!.Describe().FeatureLevel == FeatureLevel.Current));
         await Wait.UntilAsync(() => cluster.Nodes.All(n => n!.Runtime.Views.All(v => v.FeatureLevel == FeatureLevel.Current)));
         var joined = await cluster.JoinAsync("n4");
-        await joined.FirstReady.WaitAsync(Patience);
+        await joined.FirstReady.WithPatience();
         Assert.NotEqual(ReleasedFormat, FormatOf(joined.Options.DataDirectory));
         await cluster[0].Groups.AddAsync();
         await Wait.UntilAsync(() => cluster[0].Runtime.Views is { Count: 4 } views && views[3].FeatureLevel == FeatureLevel.Current);
@@ -45,7 +45,7 @@ public sealed class ClusterUpgradeTests
         Assert.All([0, 1, 2], i => Assert.Equal(ReleasedFormat, FormatOf(cluster.DirectoryOf(i))));
 
         await cluster.StartAsync(2);
-        await cluster[2].FirstReady.WaitAsync(Patience);
+        await cluster[2].FirstReady.WithPatience();
         await cluster[1].AwaitPeersAsync();
         Assert.Equal(FeatureLevel.Current, await cluster[1].Members.UpgradeAsync());
         Assert.All([0, 1, 2], i => Assert.NotEqual(ReleasedFormat, FormatOf(cluster.DirectoryOf(i))));
@@ -69,7 +69,7 @@ public sealed class ClusterUpgradeTests
     {
         await using var cluster = new TestCluster(3, options => options.ManualUpgrade = true);
         await cluster.StartAllAsync();
-        await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WaitAsync(Patience);
+        await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WithPatience();
         await cluster.StopAsync(2);
         await new Tenant(cluster[0].Runtime, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, Patience)
             .PutAsync("feature-level"u8.ToArray(), new LevelRecord(FeatureLevel.Current, [3]).Write());
@@ -82,7 +82,7 @@ public sealed class ClusterUpgradeTests
     {
         await using var cluster = new TestCluster(3, options => options.ManualUpgrade = options.NodeName == "n1");
         await cluster.StartAllAsync();
-        await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WaitAsync(Patience);
+        await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WithPatience();
         await Wait.UntilAsync(() => cluster.Nodes.All(n => n!.Describe().Nodes.All(m => m.Alive)));
         Assert.All(cluster.Nodes, n => Assert.False(n!.Members.Upgrade.CanBegin()));
         Assert.All([0, 1, 2], i => Assert.Equal(ReleasedFormat, FormatOf(cluster.DirectoryOf(i))));

@@ -86,7 +86,7 @@ public sealed class CustomCommandJoinTests : IDisposable
         };
         options.Commands.Add("ping", static context => context.Reply("pong"));
         var node = await RaftKvNode.StartAsync(options);
-        await node.FirstReady.WaitAsync(Patience);
+        await node.FirstReady.WithPatience();
         return node;
     }
 }

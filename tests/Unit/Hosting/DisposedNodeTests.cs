@@ -57,9 +57,9 @@ public sealed class DisposedNodeTests
         await using var cluster = new TestCluster(3);
         // Without its peers, the node has no leader.
         var node = await cluster.StartAsync(0);
-        var read = node.DefaultTenant.GetAsync("k", new ReadOptions { Timeout = Patience });
-        await node.DisposeAsync();
-        await Assert.ThrowsAsync<UnavailableException>(read.AsTask);
+        var read = node.DefaultTenant.GetAsync("k", new ReadOptions { Timeout = 2 * Patience });
+        await node.DisposeAsync().AsTask().WithPatience();
+        await Assert.ThrowsAsync<UnavailableException>(read.AsTask).WithPatience();
     }
 
     [Fact]
@@ -76,5 +76,5 @@ public sealed class DisposedNodeTests
     }
 
     private static async Task AssertDisposedAsync(Func<Task> call) =>
-        Assert.Equal(nameof(RaftKvNode), (await Assert.ThrowsAsync<ObjectDisposedException>(() => call().WaitAsync(Patience))).ObjectName);
+        Assert.Equal(nameof(RaftKvNode), (await Assert.ThrowsAsync<ObjectDisposedException>(() => call().WithPatience())).ObjectName);
 }

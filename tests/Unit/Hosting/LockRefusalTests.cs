@@ -93,6 +93,7 @@ public sealed class LockRefusalTests : IDisposable
     }
 
     [Fact]
+    [Trait(Timing.Name, Timing.Simulated)]
     public async Task A_queued_lock_request_ends_at_its_timeout_when_the_cluster_stops_answering()
     {
         var tenant = Open(TimeSpan.FromHours(1));

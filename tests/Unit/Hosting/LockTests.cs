@@ -28,6 +28,7 @@ public sealed class LockTests
                 Assert.True(held.FencingToken > last);
                 last = held.FencingToken;
                 Assert.False(held.Lost.IsCancellationRequested);
+                await Wait.PauseAsync();
                 Interlocked.Decrement(ref inside);
             }
         })));

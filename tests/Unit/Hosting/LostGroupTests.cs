@@ -18,6 +18,7 @@ using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
 using RaftKv.Tests.Harness;
 using Xunit;
+using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
@@ -26,8 +27,6 @@ namespace RaftKv.Tests.Unit.Hosting;
 [Trait(Timing.Name, Timing.Simulated)]
 public sealed class LostGroupTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(3);
-
     private RaftKvNode _node = null!;
     private int _victim;
 
@@ -79,7 +78,7 @@ public sealed class LostGroupTests
         await _node.Tenants.DropAsync("shop");
         await _node.RestoreAsync(directory, new() { Tenants = ["shop"], At = before.Time });
         Assert.True(await _node.Tenants.DescribeAsync("shop") is { Keys: 20, LostPartitions: 0 });
-        await _node.Groups.RemoveAsync(2).WaitAsync(Patience);
+        await _node.Groups.RemoveAsync(2).WithPatience();
         Assert.Empty((await _node.BackupAsync(directory)).IncompleteTenants);
     }
 
@@ -115,7 +114,7 @@ public sealed class LostGroupTests
         if (lost != abandoned.Id.Group)
             Assert.Equal(OutcomeKind.Unknown, (await tenants[0].GetOutcomeAsync(abandoned.Id)).Kind);
         // The removal waits until the group has forgotten its commits.
-        await _node.Groups.RemoveAsync(3).WaitAsync(Patience);
+        await _node.Groups.RemoveAsync(3).WithPatience();
     }
 
     [Fact]
@@ -172,7 +171,7 @@ public sealed class LostGroupTests
         {
             Addresses = _node.Running.ClientListener!.EndPoint.ToString(),
             Token = await _node.Tenants.CreateTokenAsync("default"),
-            RequestTimeout = Patience / 3,
+            RequestTimeout = Patience / 2,
         };
         using var client = new RaftKvClient(options);
         await client.Tenant.PutAsync("k", "old");
@@ -187,7 +186,7 @@ public sealed class LostGroupTests
         var position = (await feed.ReadAsync(0, end.Token)).Position;
 
         await AssertRefusedAsync(directory, new() { Replace = replaces }, "Remove the group");
-        await _node.Groups.RemoveAsync(1).WaitAsync(Patience);
+        await _node.Groups.RemoveAsync(1).WithPatience();
         await Wait.UntilAsync(() => _node.DefaultKeys.RouteOfPartition(0).Group == 2 && client.Executor.DefaultRoute.Group == 2);
         await Assert.ThrowsAsync<GroupChangeException>(() => _node.Groups.RemoveAsync(2));
         await client.Tenant.PutAsync("later", "new");
@@ -225,7 +224,7 @@ public sealed class LostGroupTests
         await AssertRefusedAsync(directory, new(), "Remove the group");
         await AssertRefusedAsync(directory, new() { Replace = true }, "Remove the group");
         Assert.True((await _node.Groups.DescribeAsync(2)).IsGivenUp);
-        await _node.Groups.RemoveAsync(2).WaitAsync(Patience);
+        await _node.Groups.RemoveAsync(2).WithPatience();
         await Wait.UntilAsync(() => _node.Describe().Groups.All(g => g.Id != 2));
         await _node.RestoreAsync(directory, new() { Replace = true });
         Assert.Equal("old", (await database.GetAsync("k"))?.Text);
@@ -251,10 +250,8 @@ public sealed class LostGroupTests
         await StopAsync(cluster);
         await GiveUpAsync(cluster);
 
-        // On an overloaded machine, the answers can miss the start's time limits, the shortest of which is a second.
-        var began = Ambient.Time.GetTimestamp();
         await cluster.StartAsync(_victim);
-        Assert.True(cluster[_victim].Runtime.Failure.IsCompleted || Ambient.Time.GetElapsedTime(began).TotalSeconds > 1);
+        Assert.True(cluster[_victim].Runtime.Failure.IsCompleted);
         await AssertRemovedAsync(cluster[_victim]);
         await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StopAsync));
 
@@ -262,13 +259,13 @@ public sealed class LostGroupTests
         await AssertRemovedAsync(cluster[_victim]);
         await cluster.StopAsync(_victim);
 
-        await SurvivorRecovery.Open(cluster.DirectoryOf(_victim)).RunAsync(default).WaitAsync(Patience);
-        await (await cluster.StartAsync(_victim)).FirstReady.WaitAsync(Patience);
+        await SurvivorRecovery.Open(cluster.DirectoryOf(_victim)).RunAsync(default).WithPatience();
+        await (await cluster.StartAsync(_victim)).FirstReady.WithPatience();
         Assert.Equal("old", (await cluster[_victim].DefaultTenant.GetAsync("k"))?.Text);
 
         static async Task AssertRemovedAsync(RaftKvNode node)
         {
-            Assert.StartsWith("this node was removed from the cluster;", await node.Failure.WaitAsync(Patience), StringComparison.Ordinal);
+            Assert.StartsWith("this node was removed from the cluster;", await node.Failure.WithPatience(), StringComparison.Ordinal);
             await Assert.ThrowsAsync<UnavailableException>(async () => await node.DefaultTenant.GetAsync("k"));
             await Assert.ThrowsAsync<UnavailableException>(async () => await node.DefaultTenant.PutAsync("k", "new"));
         }
@@ -277,7 +274,7 @@ public sealed class LostGroupTests
     [Fact]
     public async Task A_group_whose_loss_is_recorded_serves_only_stale_reads_despite_a_leader_until_the_cluster_is_rebuilt()
     {
-        await using var cluster = new TestCluster(2, o => o.RequestTimeout = Patience / 3);
+        await using var cluster = new TestCluster(2, o => o.RequestTimeout = Patience / 2);
         await cluster.StartAllAsync();
         var tenant = cluster[0].DefaultTenant;
         await tenant.PutAsync("k", "old");
@@ -288,8 +285,8 @@ public sealed class LostGroupTests
         await cluster[0].AwaitAppliedAsync("k", "old");
 
         await cluster.StopAsync(0);
-        await SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(default).WaitAsync(Patience);
-        await (await cluster.StartAsync(0)).FirstReady.WaitAsync(Patience);
+        await SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(default).WithPatience();
+        await (await cluster.StartAsync(0)).FirstReady.WithPatience();
         Assert.Equal("old", (await cluster[0].DefaultTenant.GetAsync("k"))?.Text);
     }
 
@@ -347,7 +344,7 @@ public sealed class LostGroupTests
         await new StrandedTransactionKeeper(Parts, 0, () => _node.Runtime.Groups, NullLogger.Instance).ReconcileAsync(default, default);
         Assert.True(await Parts.Requests.HasStrandedTransactionsAsync(_node.Runtime.Groups, default));
 
-        await _node.Groups.RemoveAsync(1).WaitAsync(Patience);
+        await _node.Groups.RemoveAsync(1).WithPatience();
         Assert.Equal(("old", "old"), ((await released.GetAsync("k"))?.Text, (await held.GetAsync("k"))?.Text));
     }
 
@@ -368,7 +365,7 @@ public sealed class LostGroupTests
         await StopAsync(cluster);
         await GiveUpAsync(cluster);
         await _node.Tenants.DropAsync("a");
-        await _node.Groups.RemoveAsync(1).WaitAsync(Patience);
+        await _node.Groups.RemoveAsync(1).WithPatience();
         await Wait.UntilAsync(() => _node.DefaultKeys.RouteOfPartition(0).Group == 2);
         Assert.Equal((true, true), (await WriteAsync(_node.DefaultTenant) > ofDefault, await WriteAsync(await CreateAsync("a", 3)) > ofOther));
 
@@ -383,7 +380,7 @@ public sealed class LostGroupTests
     {
         var cluster = new TestCluster(3, o =>
         {
-            (o.Groups, o.ReplicationFactor, o.RequestTimeout, o.ManualUpgrade) = (3, 1, Patience / 3, !isUpgraded);
+            (o.Groups, o.ReplicationFactor, o.RequestTimeout, o.ManualUpgrade) = (3, 1, Patience / 2, !isUpgraded);
             o.ClientAddress = Ambient.Simulator is not null ? null : "127.0.0.1:0";
         });
         await cluster.StartAllAsync();
@@ -442,7 +439,7 @@ public sealed class LostGroupTests
         var ended = new TaskCompletionSource<MoveOutcome>(TaskCreationOptions.RunContinuationsAsynchronously);
         var order = await Parts.Catalogue.TryWriteAsync(new CatalogueUpdate().Put("order"u8.ToArray(), ""), default);
         new PartitionMover(_node.Runtime, move, order, _node.Runtime.LongestCommand, (_, outcome) => ended.SetResult(outcome)).Start();
-        Assert.Equal(MoveOutcome.Moved, await ended.Task.WaitAsync(Patience));
+        Assert.Equal(MoveOutcome.Moved, await ended.Task.WithPatience());
     }
 
     private Task<VoteId[]> ReserveVotesAsync()

@@ -41,14 +41,14 @@ public sealed class MemberDirectoryTests
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("before", "1");
         var joined = await cluster.JoinAsync("n4");
-        await joined.FirstReady.WaitAsync(Patience);
+        await joined.FirstReady.WithPatience();
         Assert.Equal("1", (await joined.DefaultTenant.GetAsync("before"))?.Text);
 
         await joined.AwaitPeersAsync();
         var waits = new ConcurrentQueue<string>();
         await joined.Members.RemoveAsync("n2", new Progress<string>(waits.Enqueue));
         await Wait.UntilAsync(() => waits.Any(wait => wait.StartsWith("other nodes are taking over group", StringComparison.Ordinal)));
-        Assert.StartsWith("this node was removed from the cluster;", await cluster[1].Failure.WaitAsync(Patience));
+        Assert.StartsWith("this node was removed from the cluster;", await cluster[1].Failure.WithPatience());
         await cluster[0].AwaitMembersAsync(listed => listed.All(m => m is { Alive: true, Votes: 3 }));
         var members = await cluster[0].Members.ListAsync();
         Assert.Equal([("n1", 3), ("n3", 3), ("n4", 3)], members.Select(m => (m.Name, m.Votes)));
@@ -71,7 +71,7 @@ public sealed class MemberDirectoryTests
         Directory.Delete(cluster.DirectoryOf(2), recursive: true);
         await cluster[0].AwaitMembersAsync(members => !members[2].Alive);
         var back = await cluster.JoinAsync("n3");
-        await back.FirstReady.WaitAsync(Patience);
+        await back.FirstReady.WithPatience();
         // Ready means that the next node may be stopped.
         Assert.All(back.Runtime.Views, view => Assert.True(view.HasReplica && Majorities.Votes(back.Running.Number, view.Configuration)));
         await cluster.StopAsync(0);
@@ -85,14 +85,14 @@ public sealed class MemberDirectoryTests
         await using var cluster = new TestCluster(1);
         await cluster.StartAllAsync();
         var leaving = await cluster.JoinAsync("n2", o => o.DrainTime = TimeSpan.FromHours(1));
-        await leaving.FirstReady.WaitAsync(Patience);
+        await leaving.FirstReady.WithPatience();
         var waits = new ConcurrentQueue<string>();
         var removal = cluster[0].Members.RemoveAsync("n2", new Progress<string>(waits.Enqueue));
         await Wait.UntilAsync(() => waits.Contains("it is unready, and serves its clients until its drain time ends"));
         await Wait.UntilAsync(() => leaving.DescribeReadiness().Reason == "this node is being removed from the cluster");
         await leaving.DefaultTenant.PutAsync("k", "1");
         await cluster[0].Members.DrainAsync("n2", drain: false);
-        await Assert.ThrowsAsync<MembershipException>(() => removal.WaitAsync(Patience));
+        await Assert.ThrowsAsync<MembershipException>(() => removal.WithPatience());
     }
 
     [Fact]
@@ -100,7 +100,7 @@ public sealed class MemberDirectoryTests
     {
         await using var cluster = new TestCluster(1);
         await cluster.StartAllAsync();
-        await cluster[0].FirstReady.WaitAsync(Patience);
+        await cluster[0].FirstReady.WithPatience();
         cluster[0].Runtime.Versions.ClusterLevel = FeatureLevel.Current + 1;
         var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => cluster.JoinAsync("n2"));
         Assert.Contains(
@@ -129,7 +129,7 @@ public sealed class MemberDirectoryTests
         });
         await lost.StopAsync();
         var found = await cluster.JoinAsync("n4", o => o.Members = [new RaftKvMember("n4", right)]);
-        await found.FirstReady.WaitAsync(Patience);
+        await found.FirstReady.WithPatience();
         Assert.Equal("1", (await found.DefaultTenant.GetAsync("k"))?.Text);
     }
 
@@ -140,11 +140,11 @@ public sealed class MemberDirectoryTests
         await using var cluster = new TestCluster(3);
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("k", "1");
-        await (await cluster.JoinAsync("n4")).FirstReady.WaitAsync(Patience);
+        await (await cluster.JoinAsync("n4")).FirstReady.WithPatience();
         await cluster[0].AwaitPeersAsync();
         await cluster.StopAsync(2);
         await cluster[0].Members.RemoveAsync("n3");
-        Assert.StartsWith("this node was removed from the cluster;", await (await cluster.StartAsync(2)).Failure.WaitAsync(Patience));
+        Assert.StartsWith("this node was removed from the cluster;", await (await cluster.StartAsync(2)).Failure.WithPatience());
     }
 
     [Fact]
@@ -187,9 +187,9 @@ public sealed class MemberDirectoryTests
         Assert.DoesNotContain(await cluster[0].Members.ListAsync(), m => m.Draining);
 
         var joined = await cluster.JoinAsync("n4");
-        await joined.FirstReady.WaitAsync(Patience);
+        await joined.FirstReady.WithPatience();
         await joined.AwaitPeersAsync();
-        await joined.Members.RemoveAsync("n2").WaitAsync(Patience);
+        await joined.Members.RemoveAsync("n2").WithPatience();
         Assert.Equal(["n1", "n3", "n4"], (await cluster[0].Members.ListAsync()).Select(m => m.Name));
     }
 
@@ -199,7 +199,7 @@ public sealed class MemberDirectoryTests
     {
         await using var cluster = new TestCluster(3);
         await cluster.StartAllAsync();
-        await (await cluster.JoinAsync("n4")).FirstReady.WaitAsync(Patience);
+        await (await cluster.JoinAsync("n4")).FirstReady.WithPatience();
         var members = cluster[0].Members;
         await cluster[0].AwaitPeersAsync();
         await members.DrainAsync("n4");

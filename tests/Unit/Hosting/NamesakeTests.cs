@@ -64,7 +64,7 @@ public sealed class NamesakeTests : IAsyncLifetime
                 : current.Tenant.PutAsync("done", message.Value, cancellationToken: token).AsTask(),
             new() { Queue = new() { LeaseTime = TimeSpan.FromHours(1) } },
             stop.Token);
-        var (former, cancellation) = await began.Task.WaitAsync(Patience);
+        var (former, cancellation) = await began.Task.WithPatience();
         await CreateAgainAsync();
         await Wait.UntilAsync(() => cancellation.IsCancellationRequested);
 
@@ -231,7 +231,7 @@ public sealed class NamesakeTests : IAsyncLifetime
         Assert.Equal(revocation, Assert.Single(await ring.ReadAsync()));
     }
 
-    private static async Task IsRefusedAsync(Task work) => await Assert.ThrowsAsync<UnknownTenantException>(() => work.WaitAsync(Patience));
+    private static async Task IsRefusedAsync(Task work) => await Assert.ThrowsAsync<UnknownTenantException>(() => work.WithPatience());
 
     private static Task WriteManyAsync(Tenant tenant) => tenant.TransactAsync(tx =>
     {

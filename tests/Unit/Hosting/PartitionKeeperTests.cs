@@ -231,7 +231,7 @@ public sealed class PartitionKeeperTests : IDisposable
             || (await _tenants.ReadLocalRecordAsync("b", default))!.Partitions[0].Group != 2)
         {
             Assert.False(keeperRun.IsCompleted);
-            await Task.Yield();
+            await Wait.PauseAsync();
         }
 
         // The partition was pinned to the group that has left the ring, not to the next one.

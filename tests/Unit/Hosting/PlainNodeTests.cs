@@ -2,7 +2,6 @@ using RaftKv.Engine.Encryption;
 using RaftKv.Hosting;
 using RaftKv.Tests.Harness;
 using Xunit;
-using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
@@ -20,7 +19,7 @@ public sealed class PlainNodeTests
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("k", "1");
         var encrypted = await cluster.JoinAsync("n2", o => o.MasterKey = _key);
-        await encrypted.FirstReady.WaitAsync(Patience);
+        await encrypted.FirstReady.WithPatience();
         var address = encrypted.Options.Members[0].Address;
         foreach (var member in new[] { cluster[0].Options.Members[0].Address, address })
         {
@@ -28,10 +27,10 @@ public sealed class PlainNodeTests
             Assert.Contains("node n2 encrypts its data, and node n3 would store it in plain text", refusal.Message, StringComparison.Ordinal);
         }
 
-        await encrypted.Members.RemoveAsync("n1").WaitAsync(Patience);
+        await encrypted.Members.RemoveAsync("n1").WithPatience();
         await cluster.StopAsync(0);
         var allowed = await cluster.JoinAsync("n3", o => (o.Join, o.AllowUnencrypted) = (address, true));
-        await allowed.FirstReady.WaitAsync(Patience);
+        await allowed.FirstReady.WithPatience();
         Assert.Equal("1", (await allowed.DefaultTenant.GetAsync("k"))?.Text);
     }
 
@@ -43,9 +42,9 @@ public sealed class PlainNodeTests
         var forgotten = $"n{plain + 1}";
         await using var cluster = new TestCluster(3, o => o.MasterKey = o.NodeName == forgotten ? null : _key);
         await cluster.StartUnsettledAsync();
-        Assert.Contains("--allow-unencrypted", await cluster[plain].Failure.WaitAsync(Patience), StringComparison.Ordinal);
+        Assert.Contains("--allow-unencrypted", await cluster[plain].Failure.WithPatience(), StringComparison.Ordinal);
         await cluster.StopAsync(plain);
         forgotten = "";
-        await (await cluster.StartAsync(plain)).FirstReady.WaitAsync(Patience);
+        await (await cluster.StartAsync(plain)).FirstReady.WithPatience();
     }
 }

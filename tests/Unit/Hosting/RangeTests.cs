@@ -173,7 +173,7 @@ public sealed partial class RangeTests : IAsyncLifetime
             ("Deletions of ranges", kv.DeleteRangeAsync(KeyRange.All).AsTask()),
         ];
         foreach (var (feature, call) in calls)
-            Assert.Matches($"^{feature} need .* 5", (await Assert.ThrowsAsync<UnavailableException>(() => call.WaitAsync(Wait.Patience))).Message);
+            Assert.Matches($"^{feature} need .* 5", (await Assert.ThrowsAsync<UnavailableException>(() => call.WithPatience())).Message);
     }
 
     /// <summary>Writes numbered keys, each with its number as the value.</summary>

@@ -2,7 +2,6 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Tests.Harness;
 using Xunit;
-using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
@@ -17,7 +16,7 @@ public sealed class RecoveryAfterRestoreTests
     {
         await using var cluster = new TestCluster(3);
         await cluster.StartAllAsync();
-        await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WaitAsync(Patience);
+        await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WithPatience();
         // The restore of the default tenant needs the feature level, which a new cluster reaches within seconds.
         await Wait.UntilAsync(() => cluster.Nodes.All(n => n!.Runtime.Views.All(v => v.FeatureLevel >= 2)));
         var backup = new MemoryBackup();
@@ -34,14 +33,14 @@ public sealed class RecoveryAfterRestoreTests
         var before = (await cluster[0].DefaultTenant.PutAsync("before", "v")).Revision;
         for (var i = 2; i >= 0; i--)
             await cluster.StopAsync(i);
-        await SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(default).WaitAsync(Patience);
+        await SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(default).WithPatience();
 
         var survivor = await cluster.StartAsync(0);
-        await survivor.FirstReady.WaitAsync(Patience);
+        await survivor.FirstReady.WithPatience();
         foreach (var tenant in new[] { survivor.DefaultTenant, survivor.Tenants.Open("orders"), await survivor.Tenants.CreateAsync("dropped") })
             Assert.InRange((await tenant.PutAsync("after", "v")).Revision, before + SurvivorRecovery.Jump, before + (2 * SurvivorRecovery.Jump));
         var joined = await cluster.JoinAsync("n4");
-        await joined.FirstReady.WaitAsync(Patience);
+        await joined.FirstReady.WithPatience();
         Assert.Equal("v", (await joined.Tenants.Open("orders").GetAsync("k"))?.Text);
     }
 }

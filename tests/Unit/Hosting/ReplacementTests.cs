@@ -4,7 +4,6 @@ using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Tests.Harness;
 using Xunit;
-using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
@@ -39,14 +38,14 @@ public sealed class ReplacementTests
         await survivor.Members.DrainAsync(names[0]);
         // Only the removal reads the option after the start.
         survivor.Options.RequestTimeout = TimeSpan.FromMilliseconds(100);
-        var blocked = await Assert.ThrowsAsync<UnavailableException>(() => survivor.Members.RemoveAsync(names[0]).WaitAsync(Patience));
+        var blocked = await Assert.ThrowsAsync<UnavailableException>(() => survivor.Members.RemoveAsync(names[0]).WithPatience());
         Assert.Contains(reason, blocked.Message, StringComparison.Ordinal);
         Assert.StartsWith(reason, (await survivor.Members.ListAsync())[lost[0]].DrainObstacle, StringComparison.Ordinal);
         await Wait.UntilAsync(() => !survivor.IsReady);
 
         foreach (var name in names)
             await survivor.Members.GiveUpAsync(name);
-        await (await JoinEmptyAsync(names[0])).FirstReady.WaitAsync(Patience);
+        await (await JoinEmptyAsync(names[0])).FirstReady.WithPatience();
         await Wait.UntilAsync(() => survivor.IsReady);
         await survivor.Groups.AddAsync();
         Assert.Equal([0, 1], (await survivor.Groups.ListAsync()).Select(g => g.Weight));

@@ -123,10 +123,10 @@ public sealed class RollbackTests
 
         await node.RestoreAsync(new MemoryStream(backup), Replace);
 
-        await Assert.ThrowsAsync<HistoryCompactedException>(() => watching.WaitAsync(Patience));
+        await Assert.ThrowsAsync<HistoryCompactedException>(() => watching.WithPatience());
         await SendAsync($"AUTH {name} {revoked}", "*2", "$4", "jobs", "$12", "restored job", "-WRONGPASS");
         await tenant.Stream("events").AppendAsync("afterwards");
-        Assert.True(await next.WaitAsync(Patience));
+        Assert.True(await next.WithPatience());
         Assert.Equal("afterwards", events.Current.Value);
         Assert.Equal("v", (await tenant.Hash("large").GetAsync("f599"))?.Value);
         await Assert.ThrowsAsync<StaleFencingTokenException>(() => tenant.PutAsync("{g}1", "v").AsTask());
@@ -137,7 +137,7 @@ public sealed class RollbackTests
         {
             await client.GetStream().WriteAsync(System.Text.Encoding.UTF8.GetBytes(commands + "\r\n"));
             foreach (var line in lines)
-                Assert.StartsWith(line, await replies.ReadLineAsync().WaitAsync(Patience), StringComparison.Ordinal);
+                Assert.StartsWith(line, await replies.ReadLineAsync().WithPatience(), StringComparison.Ordinal);
         }
     }
 
@@ -193,7 +193,7 @@ public sealed class RollbackTests
         var watching = DrainAsync(watch);
         await node.RestoreAsync(new MemoryStream(backup));
         Assert.Equal("restored", (await tenant.GetAsync("k"))?.Text);
-        await Assert.ThrowsAsync<HistoryCompactedException>(() => watching.WaitAsync(Patience));
+        await Assert.ThrowsAsync<HistoryCompactedException>(() => watching.WithPatience());
         await host.StopAsync();
     }
 

@@ -5,7 +5,6 @@ using RaftKv.Engine.Store;
 using RaftKv.Hosting;
 using RaftKv.Tests.Harness;
 using Xunit;
-using static RaftKv.Tests.Harness.Wait;
 
 namespace RaftKv.Tests.Unit.Hosting;
 
@@ -60,6 +59,6 @@ public sealed class StateComparisonTests
             action(shard.Context.Replicas.Find(Group)!.Machine.State);
             done.SetResult();
         });
-        return done.Task.WaitAsync(Patience);
+        return done.Task.WithPatience();
     }
 }

@@ -24,7 +24,7 @@ public sealed class SurvivorRecoveryTests
     {
         await using var cluster = new TestCluster(3);
         await cluster.StartAllAsync();
-        await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WaitAsync(Patience);
+        await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WithPatience();
         await cluster[1].DefaultTenant.PutAsync("k", "1");
         var orders = await cluster[0].Tenants.CreateAsync("orders", new TenantSettings { Partitions = 4 });
         await orders.PutAsync("o", "2");
@@ -37,11 +37,11 @@ public sealed class SurvivorRecoveryTests
         var recovery = SurvivorRecovery.Open(cluster.DirectoryOf(0));
         var date = (ulong)Ambient.Time.GetUtcNow().ToUnixTimeMilliseconds() * 1_000;
         Assert.Equal(["n2", "n3"], recovery.Inspect().Others);
-        Assert.Empty(await recovery.RunAsync(default).WaitAsync(Patience));
+        Assert.Empty(await recovery.RunAsync(default).WithPatience());
         Assert.Empty(recovery.Inspect().Others);
 
         var survivor = await cluster.StartAsync(0);
-        await survivor.FirstReady.WaitAsync(Patience);
+        await survivor.FirstReady.WithPatience();
         Assert.Equal("1", (await survivor.DefaultTenant.GetAsync("k"))?.Text);
         var kept = survivor.Tenants.Open("orders");
         Assert.Equal("2", (await kept.GetAsync("o"))?.Text);
@@ -63,7 +63,7 @@ public sealed class SurvivorRecoveryTests
             DataDirectory.Identify(new PhysicalFileSystem(), cluster.DirectoryOf(0))!.Cluster);
         Assert.False(survivor.Failure.IsCompleted);
         var joined = await cluster.JoinAsync("n4");
-        await joined.FirstReady.WaitAsync(Patience);
+        await joined.FirstReady.WithPatience();
         Assert.Equal("3", (await joined.Tenants.Open("orders").GetAsync("o"))?.Text);
         Assert.Equal(["n1", "n4"], (await survivor.Members.ListAsync()).Select(m => m.Name));
     }
@@ -77,7 +77,7 @@ public sealed class SurvivorRecoveryTests
         await Wait.UntilAsync(() => cluster[0].Runtime.Meta.FeatureLevel == FeatureLevel.Current);
         await cluster.StopAsync(0);
         for (var i = 0; i < 2; i++)
-            await SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(default).WaitAsync(Patience);
+            await SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(default).WithPatience();
 
         var survivor = await cluster.StartAsync(0);
         await survivor.DefaultTenant.PutAsync("k", "new");
@@ -91,7 +91,7 @@ public sealed class SurvivorRecoveryTests
     {
         await using var cluster = new TestCluster(1);
         await cluster.StartAllAsync();
-        await cluster[0].FirstReady.WaitAsync(Patience);
+        await cluster[0].FirstReady.WithPatience();
         var members = Path.Combine(cluster.DirectoryOf(0), "members");
         File.SetLastWriteTimeUtc(members, DateTime.UnixEpoch);
         Assert.Throws<RaftKvStartException>(SurvivorRecovery.Open(cluster.DirectoryOf(0)).Inspect);
@@ -103,7 +103,7 @@ public sealed class SurvivorRecoveryTests
     {
         await using var cluster = new TestCluster(3, options => (options.Groups, options.ReplicationFactor) = (4, 1));
         await cluster.StartAllAsync();
-        await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WaitAsync(Patience);
+        await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WithPatience();
         await cluster.AwaitSingleReplicasAsync();
         var held = cluster[0].Runtime.Groups.Groups.Where(g => g.IsOn(1)).Select(g => g.Number).ToList();
         Assert.InRange(held.Count, 1, 3);
@@ -122,15 +122,15 @@ public sealed class SurvivorRecoveryTests
 
         var recovery = SurvivorRecovery.Open(cluster.DirectoryOf(0));
         Assert.Equal(Enumerable.Range(1, 4).Select(g => (uint)g).Except(held), recovery.Inspect().Lost);
-        var emptied = await recovery.RunAsync(default).WaitAsync(Patience);
+        var emptied = await recovery.RunAsync(default).WithPatience();
         Assert.Equal(
             groups.Where(g => !held.Contains(g.Value)).Select(g => g.Key).Order(StringComparer.Ordinal),
             emptied.Where(t => t != "default").Order(StringComparer.Ordinal));
         // A crash before the last step has the same effect as this second run.
-        await recovery.RunAsync(default).WaitAsync(Patience);
+        await recovery.RunAsync(default).WithPatience();
 
         var survivor = await cluster.StartAsync(0);
-        await survivor.FirstReady.WaitAsync(Patience);
+        await survivor.FirstReady.WithPatience();
         foreach (var (name, group) in groups)
         {
             var tenant = survivor.Tenants.Open(name);
@@ -145,7 +145,7 @@ public sealed class SurvivorRecoveryTests
     {
         await using var cluster = new TestCluster(3);
         await cluster.StartAllAsync();
-        await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WaitAsync(Patience);
+        await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WithPatience();
         var orders = await cluster[0].Tenants.CreateAsync("orders", new TenantSettings { Partitions = 1 });
         await orders.PutAsync("o", "2");
         // The catalogue names the target group of a move before that group has the partition.
@@ -157,7 +157,7 @@ public sealed class SurvivorRecoveryTests
             await cluster.StopAsync(i);
 
         var refused = await Assert.ThrowsAsync<RaftKvStartException>(() =>
-            SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(default).WaitAsync(Patience));
+            SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(default).WithPatience());
         Assert.StartsWith(
             $"a partition of tenant orders was moving from group {held.Group} to group {3 - held.Group}", refused.Message, StringComparison.Ordinal);
         var halfRecovered = await Assert.ThrowsAsync<RaftKvStartException>(() => cluster.StartAsync(0));

@@ -69,6 +69,7 @@ public sealed class TenantTransactionTests : IDisposable
 
     /// <summary>Each transaction reads the key that the other one writes.</summary>
     [ApiFact]
+    [Trait(Timing.Name, Timing.Real)]
     public async Task Write_skew_is_prevented()
     {
         var tenant = await CreateAsync();
@@ -200,6 +201,7 @@ public sealed class TenantTransactionTests : IDisposable
 
     /// <summary>Each writer makes 10 updates, or 1,000 with RAFTKV_LONG.</summary>
     [ApiFact]
+    [Trait(Timing.Name, Timing.Real)]
     public async Task No_update_of_a_hundred_concurrent_writers_is_lost()
     {
         var tenant = await CreateAsync();

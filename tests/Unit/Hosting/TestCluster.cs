@@ -41,13 +41,13 @@ internal sealed class TestCluster : IAsyncDisposable
         var options = new RaftKvOptions
         {
             NodeName = _members[i].Name, DataDirectory = DirectoryOf(i), Members = _members, Groups = 2,
-            StoreMemoryBytes = 128 << 20, LogSegmentBytes = 4 << 20, HasOwnMemory = true,
+            StoreMemoryBytes = 128 << 20, LogSegmentBytes = 4 << 20,
             ClientAddress = ClientRun.Current is null || Ambient.Simulator is not null ? null : "127.0.0.1:0",
             // A node that stops closes its sockets. Silence only means a busy machine, and must end no connection.
             AdjustTransport = static transport =>
                 transport with { KeepAliveInterval = TimeSpan.FromSeconds(10), PeerTimeout = TimeSpan.FromMinutes(1) },
         };
-        PatientCluster.Lengthen(options, _members.Length);
+        PatientCluster.Configure(options, _members.Length);
         _configure?.Invoke(options);
         return options;
     }

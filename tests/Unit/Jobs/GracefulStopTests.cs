@@ -1,6 +1,7 @@
 using System.Threading.Channels;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
 using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Collections;
@@ -42,7 +43,8 @@ public sealed class GracefulStopTests
         using var impatient = new CancellationTokenSource();
         var hasTimedOut = false;
         var host = await StartAsync(hosts, TimeSpan.FromSeconds(3), token => Task.FromResult(hasTimedOut = token.IsCancellationRequested));
-        var stopping = host.StopAsync(impatient.Token);
+        using var shutdown = new TimeLimit(TimeSpan.FromSeconds(3), impatient.Token);
+        var stopping = host.StopAsync(shutdown.Token);
         if (isCutShort)
             await impatient.CancelAsync();
         await stopping;
@@ -60,7 +62,8 @@ public sealed class GracefulStopTests
             hosts, TimeSpan.FromSeconds(1),
             _ => Wait.UntilAsync(async () => await tenant.Queue("pool").CountAsync(hosts.Patience) == 0
                 && await tenant.Queue("service").CountAsync(hosts.Patience) == 0));
-        var stopping = host.StopAsync(hosts.Patience);
+        using var shutdown = new TimeLimit(TimeSpan.FromSeconds(1));
+        var stopping = host.StopAsync(shutdown.Token);
         _finish.SetResult();
         await stopping;
     }
@@ -128,6 +131,8 @@ public sealed class GracefulStopTests
             .AddRaftKvSchedule("job", "0 0 29 2 *", "UTC", (_, _, stop) => HandleAsync(stop))
             .AddHostedService(_ => new StopHook(onStop)));
         await _begun.Reader.ReadAllAsync(hosts.Patience).Take(Queues.Length).CountAsync();
+        // The grace time has read the timeout. The host would measure it with the real clock, so a test passes it as a token.
+        host.Services.GetRequiredService<IOptions<HostOptions>>().Value.ShutdownTimeout = Timeout.InfiniteTimeSpan;
         return host;
 
         // These handlers watch the token of their service.

@@ -127,6 +127,7 @@ public sealed class ClientApplicationTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait(Timing.Name, Timing.Real)]
     public async Task An_opened_name_leaves_no_limiter_behind()
     {
         var client = _cluster.CreateClient();

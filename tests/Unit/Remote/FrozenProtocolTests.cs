@@ -51,7 +51,7 @@ public sealed class FrozenProtocolTests
         var channel = new StreamChannel(stream);
         channel.Start(new FirstFrame());
         channel.Send(ClientFrame.Request, [0xa1], [0xa2, 0xa3]);
-        Assert.Equal("03000000" + "06" + "a1a2a3", Convert.ToHexStringLower(await stream.Written.Task.WaitAsync(Wait.Patience)));
+        Assert.Equal("03000000" + "06" + "a1a2a3", Convert.ToHexStringLower(await stream.Written.Task.WithPatience()));
     }
 
     [Fact]
@@ -66,7 +66,7 @@ public sealed class FrozenProtocolTests
         var first = new FirstFrame();
         channel.Start(first);
         new ClientHello("worker", "shop", await tenants.CreateTokenAsync("shop")).SendTo(channel);
-        var (type, payload) = await first.Frame.WaitAsync(Wait.Patience);
+        var (type, payload) = await first.Frame.WithPatience();
         channel.Close();
         Assert.Equal(ClientFrame.Welcome, type);
         Assert.Matches("^01000000" + ".{16}" + "02010000" + "05040300", Convert.ToHexStringLower(payload));

@@ -52,12 +52,14 @@ internal sealed class RuleCluster : IAsyncDisposable
                 Shards = 1,
                 LogSegmentBytes = 4 << 20,
                 RequestTimeout = Patience / 2,
+                HasOwnMemory = true,
             };
             configure?.Invoke(options);
             _nodes.Add(new RuleNode(options));
         }
 
         await Task.WhenAll(_nodes.Select(node => node.StartAsync(loggers ?? NullLoggerFactory.Instance)));
+        await Wait.UntilAsync(() => RaftKv.Testing.Settling.IsSettled([.. _nodes.Select(node => node.Node)]));
         return _nodes[0];
     }
 

@@ -22,12 +22,13 @@ public sealed partial class RuleTableTests
             .FirstOrDefault(answer => answer != Caller.Ok, Caller.Ok));
         MemoryAccount[] accounts = [requestMemory.Input, requestMemory.Replies, requestMemory.Reads];
         var (peak, excess) = (0L, 0L);
-        await Wait.UntilAsync(() =>
+        // The load keeps the pool busy, so the samples need a thread of their own.
+        await Task.Factory.StartNew(() => Wait.Until(() =>
         {
             peak = Math.Max(peak, accounts.Sum(account => account.Used));
             excess = Math.Max(excess, accounts.Max(account => account.Used - account.Limit));
             return load.IsCompleted;
-        });
+        }), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
         await load;
         Assert.InRange(peak, ValueBytes, node.Node.Runtime.Memory.Limit);
         // One request of an account may exceed the limit, so that a request of any size can run alone.

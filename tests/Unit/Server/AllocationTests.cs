@@ -18,14 +18,10 @@ namespace RaftKv.Tests.Unit.Server;
 /// does not occur in every round, so one round without allocations is enough; a busy machine may need many rounds.
 /// <c>micro</c> measures the exact number.
 /// </summary>
-[Collection(nameof(MeasuresAllocation))]
+[Collection(nameof(Alone))]
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class AllocationTests
 {
-    /// <summary>The process counts the allocations of all threads, so no other test may run at the same time.</summary>
-    [CollectionDefinition(nameof(MeasuresAllocation), DisableParallelization = true)]
-    public class MeasuresAllocation;
-
     private const int MostRounds = 400, Requests = 400;
 
     /// <summary>Bytes for each request. On a slow disk, periodic work adds a few bytes; the smallest object has 24.</summary>

@@ -3,6 +3,7 @@ using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.HybridLog;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Unit.State;
 using Xunit;
@@ -58,7 +59,7 @@ public sealed class EvictedRecordsTests : IDisposable
         {
             var shard = new Thread(() => isRead = blocks.TryReadCached(SegmentBytes, block));
             shard.Start();
-            Assert.True(shard.Join(TimeSpan.FromSeconds(10)));
+            Assert.True(shard.Join(Wait.Patience));
         };
         segments.RemoveBelow(SegmentBytes);
         Assert.True(isRead);

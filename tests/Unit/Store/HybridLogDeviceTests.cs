@@ -41,7 +41,7 @@ public sealed class HybridLogDeviceTests
         {
             var other = new Thread(() => disk.FreeBytes("/store"));
             other.Start();
-            isDiskFree = other.Join(TimeSpan.FromSeconds(10));
+            isDiskFree = other.Join(Wait.Patience);
         };
         device.WriteNow(0, new byte[HybridLogDevice.BlockSize]);
         Assert.True(isDiskFree);

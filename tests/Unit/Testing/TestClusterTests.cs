@@ -18,9 +18,10 @@ public class TestClusterTests
     [Theory]
     [InlineData(1)]
     [InlineData(3)]
+    [Trait(Timing.Name, Timing.Real)]
     public async Task A_key_lives_until_the_test_has_advanced_the_clock_by_its_time_to_live(int nodes)
     {
-        await using var cluster = await TestCluster.StartAsync(nodes);
+        await using var cluster = await TestCluster.StartAsync(nodes, options => options.RequestTimeout = Patience);
         await cluster.Tenant.PutAsync("session", "ada", new WriteOptions { ExpiresAfter = TimeSpan.FromMinutes(20) });
         await cluster.Clock.AdvanceAsync(TimeSpan.FromMinutes(19));
         foreach (var node in cluster.Nodes)
@@ -78,7 +79,7 @@ public class TestClusterTests
         await cluster.Clock.AdvanceAsync(TimeSpan.FromSeconds(31));
         var lost = new TaskCompletionSource();
         await using var registration = held.Lost.Register(lost.SetResult);
-        await lost.Task.WaitAsync(Patience);
+        await lost.Task.WithPatience();
         await using var next = await cluster.Tenant.TryLockAsync("job");
         Assert.True(next!.FencingToken > held.FencingToken);
     }
@@ -141,7 +142,7 @@ public class TestClusterTests
         await cluster.Tenant.PutAsync("k", "v");
         await stopped.Node.StopAsync();
         Assert.False(stopped.IsRunning);
-        await cluster.Clock.AdvanceAsync(TimeSpan.FromHours(1)).WaitAsync(Patience);
+        await cluster.Clock.AdvanceAsync(TimeSpan.FromHours(1)).WithPatience();
         Assert.Throws<InvalidOperationException>(stopped.Pause);
         await stopped.RestartAsync();
         Assert.Equal("v", (await stopped.Tenant.GetAsync("k"))?.Text);
@@ -203,6 +204,7 @@ public class TestClusterTests
     }
 
     [Fact]
+    [Trait(Timing.Name, Timing.Real)]
     public async Task Requests_through_a_paused_leader_wait_while_the_others_go_on()
     {
         await using var cluster = await TestCluster.StartAsync(3, options => options.RequestTimeout = TimeSpan.FromMinutes(1));
@@ -215,7 +217,7 @@ public class TestClusterTests
         Assert.Equal(1, await other.Tenant.IncrementAsync("n"));
         Assert.False(waiting.IsCompleted);
         paused.Resume();
-        Assert.Equal(11, await waiting.WaitAsync(Patience));
+        Assert.Equal(11, await waiting.WithPatience());
     }
 
     [Fact]

@@ -113,8 +113,8 @@ public sealed class HandshakeTests
     {
         var patient = TestNode.Options with
         {
-            MinBackoff = TimeSpan.FromMinutes(1),
-            MaxBackoff = TimeSpan.FromMinutes(1),
+            MinBackoff = TimeSpan.FromMinutes(10),
+            MaxBackoff = TimeSpan.FromMinutes(10),
             UnreachableAfter = TimeSpan.FromTicks(1)
         };
         await using var one = new TestNode(1, options: patient);

@@ -40,7 +40,8 @@ internal sealed class TestNode : IAsyncDisposable
         Listen = new IPEndPoint(IPAddress.Loopback, 0),
         PeerTimeout = TimeSpan.FromSeconds(30),
         MaxBackoff = TimeSpan.FromMilliseconds(50),
-        HandshakeTimeout = TimeSpan.FromSeconds(20),
+        // Longer than any wait, so that this timeout removes no connection that a test expects to end at once.
+        HandshakeTimeout = 2 * Wait.Patience,
     };
 
     public NodeIdentity Identity { get; }

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
 using RaftKv.Engine.Wal.Log;
@@ -32,7 +33,7 @@ public sealed class LongFrameTests : WalFixture, IDisposable
         writer.Post(Entries(1, 1, 1, size: Size / 2), completion);
         writer.StartWrites(0);
         // From now on, the thread of shard 0 does nothing.
-        for (var began = Stopwatch.GetTimestamp(); completion.Id == 0; Thread.Yield())
+        for (var began = Stopwatch.GetTimestamp(); completion.Id == 0; Ambient.Sleep(TimeSpan.FromMilliseconds(1)))
         {
             Assert.True(Stopwatch.GetElapsedTime(began) < Patience, "the frame is not written");
             now += 1_000_000;

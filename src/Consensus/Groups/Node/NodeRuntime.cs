@@ -27,7 +27,7 @@ namespace RaftKv.Consensus.Groups.Node;
 public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
 {
     /// <summary>Further scans wait for their tenant's share of a shard. So scans leave half of the processors to other work.</summary>
-    private readonly RunningReads _localScans = new(Math.Clamp(Environment.ProcessorCount / 2, 1, 16));
+    private readonly RunningReads _localScans = new(Math.Clamp(Ambient.ProcessorCount / 2, 1, 16));
 
     private readonly NodeConfiguration _configuration;
     private readonly IClock _clock;

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 
 namespace RaftKv.Consensus.Tenants;
@@ -146,6 +147,7 @@ public sealed class TenantRouters
             if (--_untilTrim == 0)
                 Trim();
             router = new TenantRouter(name, _executor, _time, this);
+            Ambient.Simulator?.KeepAlive(router);
             _routers[name] = new WeakReference<TenantRouter>(router);
             return router;
         }
@@ -160,7 +162,7 @@ public sealed class TenantRouters
 
     private void WakeAll()
     {
-        foreach (var (_, weak) in _routers.OrderBy(static entry => entry.Key, StringComparer.Ordinal))
+        foreach (var (_, weak) in _routers.ToArray().OrderBy(static entry => entry.Key, StringComparer.Ordinal))
         {
             if (weak.TryGetTarget(out var router))
                 router.Wake();

@@ -63,7 +63,7 @@ public sealed record FasterStoreOptions
     /// on disk and another third for records of snapshots, so readers remain for records in memory. Defaults to four
     /// times the number of processors, at least 12: network disks need several reads at once to be fast.
     /// </summary>
-    public int Readers { get; init => field = Allowed.Between(value, 1, 32); } = Math.Clamp(Environment.ProcessorCount * 4, 12, 32);
+    public int Readers { get; init => field = Allowed.Between(value, 1, 32); } = Math.Clamp(Ambient.ProcessorCount * 4, 12, 32);
 
     /// <summary>
     /// Share of garbage in the log at which compaction starts, between 0 and 1. Defaults to 0.5: the log has at most

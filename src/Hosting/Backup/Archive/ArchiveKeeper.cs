@@ -1,6 +1,5 @@
 using System.Collections.Immutable;
 using Microsoft.Extensions.Logging;
-using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting.Settings;
 
@@ -72,7 +71,7 @@ internal sealed partial class ArchiveKeeper(
     {
         var (every, keep) = (QuantityText.OfTime(options.Interval), QuantityText.OfTime(options.Keep));
         LogStarted(logger, options.Directory, every, keep);
-        await Ambient.Yield();
+        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         // The sum of the planned pauses decides, because a timer can fire a little early.
         for (var untilDue = TimeSpan.Zero; !cancellationToken.IsCancellationRequested;)
         {

@@ -386,7 +386,7 @@ internal static class NodeStarter
     };
 
     private static int ShardsOf(RaftKvOptions options) =>
-        options.Shards == 0 ? MemoryDefaults.Shards(Ambient.Simulator is null ? Environment.ProcessorCount : 2, options.SizingBytes) : options.Shards;
+        options.Shards == 0 ? MemoryDefaults.Shards(Ambient.ProcessorCount, options.SizingBytes) : options.Shards;
 
     private static MemoryBudget CreateBudget(
         RaftKvOptions options, ProcessMemory memory, IFileSystem files, DataDirectory directory, List<IStateStore> stores, ILogger logger)

@@ -32,7 +32,7 @@ internal sealed class RunTrace(Scheduler scheduler)
         public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
         {
             trace.Add($"{node}: {formatter(state, exception)}");
-            if (exception is not (null or { Message: SimulatedNode.Killed } or Hosting.RaftKvException or IOException or OperationCanceledException))
+            if (exception is not (null or { Message: SimulatedNode.Killed } or Hosting.RaftKvException or OperationCanceledException))
                 trace.Defects.Add($"{trace.Lines[^1]}: {exception}");
         }
 

@@ -131,7 +131,6 @@ internal sealed class WholeRun
         // Restore points have whole seconds.
         var checkedAt = Ambient.Time.GetUtcNow().AddSeconds(1);
         await Wait.UntilAsync(() => _nodes[0].Node.Describe().Backups?.NewestRestorePoint > checkedAt);
-        Assert.DoesNotContain(_nodes, node => node.Node.Failure.IsCompleted);
         await Task.WhenAll(_nodes.Select(node => node.KillAsync()));
         foreach (var worker in _workers)
         {

@@ -310,7 +310,7 @@ public sealed class BackupOfHashesTests
         await Task.WhenAny(hasVoted.Task, ended);
         if (ended.IsCompleted)
             Assert.True(await ended == "Ok", await ended);
-        await hasVoted.Task.WaitAsync(Patience);
+        await hasVoted.Task.WithPatience();
         // The outcome is sent at the first read of the cut.
         var isResumed = false;
         var interposed = new InterposedCutNode(node, () => Task.FromResult(isResumed = true))

@@ -45,7 +45,7 @@ public sealed class RebuiltClusterTests
 
         async Task<(ulong Id, ulong Revision)> LiveAsync()
         {
-            await cluster.StartAllAsync();
+            await cluster.StartUnsettledAsync();
             var written = await Task.WhenAll(cluster.Nodes.Select(node => node!.DefaultTenant.PutAsync("k", "").AsTask()));
             var id = Assert.Single(cluster.Nodes.Select(node => node!.Running.Open.Directory.Identity.Cluster).Distinct());
             await Task.WhenAll(Enumerable.Range(0, nodes).Select(cluster.StopAsync));
@@ -104,7 +104,7 @@ public sealed class RebuiltClusterTests
     public async Task No_founder_holds_writes_back_if_another_one_upgrades_manually()
     {
         await using var cluster = new TestCluster(2, o => o.ManualUpgrade = o.NodeName == "n2");
-        await cluster.StartAllAsync();
+        await cluster.StartUnsettledAsync();
         Assert.True((await cluster[0].DefaultTenant.PutAsync("k", "")).Written);
         Assert.All(cluster.Nodes, node => Assert.Equal(FeatureLevel.First, node!.Running.Open.Directory.Level));
     }

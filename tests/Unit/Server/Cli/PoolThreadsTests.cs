@@ -5,6 +5,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Server.Cli;
 
 [Trait(Tier.Name, Tier.Gate)]
+[Collection(nameof(Alone))]
 public sealed class PoolThreadsTests
 {
     [Fact]

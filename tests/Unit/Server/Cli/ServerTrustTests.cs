@@ -13,6 +13,7 @@ namespace RaftKv.Tests.Unit.Server.Cli;
 
 /// <summary>Commands with an https:// endpoint.</summary>
 [Trait(Tier.Name, Tier.Gate)]
+[Collection(nameof(Alone))]
 public sealed class ServerTrustTests : IDisposable
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-test-").FullName;
@@ -34,8 +35,10 @@ public sealed class ServerTrustTests : IDisposable
     {
         await File.WriteAllTextAsync(AuthorityFile, _authority.RootPem);
         await using var node = new TlsServer(_authority.Issue(name, TimeSpan.FromDays(days)));
+        // Loading the authorities of the system can take a busy machine longer than the command waits.
+        var none = Path.Combine(_directory, "none");
         var (exitCode, text) = await BuiltProgram.RunAsync($"\"$0\" {command} --endpoint https://{node.Endpoint}",
-            [("RAFTKV_TOKEN", "secret"), .. isTrusted ? new[] { ("RAFTKV_CA", AuthorityFile) } : []]);
+            [("RAFTKV_TOKEN", "secret"), ("SSL_CERT_FILE", none), ("SSL_CERT_DIR", none), .. isTrusted ? new[] { ("RAFTKV_CA", AuthorityFile) } : []]);
         Assert.StartsWith($"raftkv: https://{node.Endpoint} has no valid certificate: {problem}", text, StringComparison.Ordinal);
         Assert.Equal(ExitCode.Unreachable, exitCode);
         Assert.Single(text.Split('\n', StringSplitOptions.RemoveEmptyEntries));

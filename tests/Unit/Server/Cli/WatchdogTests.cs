@@ -28,7 +28,7 @@ public sealed class WatchdogTests
     public async Task Without_proc_the_command_and_its_child_are_killed(bool isIdKnown)
     {
         SkipWithoutPgrep();
-        using var command = BuiltProgram.Start("sleep 120 & echo up; wait", (Watchdog.Marker, _marker));
+        using var command = BuiltProgram.Start("sleep 1000 & echo up; wait", (Watchdog.Marker, _marker));
         Assert.Equal("up", await command.StandardOutput.ReadLineAsync());
         using var shell = Shell.TryStart(Watchdog.Script.Replace("/proc/", "/no-proc/", StringComparison.Ordinal), _marker)!;
         await shell.StandardInput.WriteAsync(isIdKnown ? $"{command.Id}\n" : "");

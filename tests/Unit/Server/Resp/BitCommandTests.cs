@@ -75,7 +75,7 @@ public sealed class BitCommandTests
         while (reply.Length == 0)
         {
             fixture.Executor.Turn();
-            await Task.Yield();
+            await Wait.PauseAsync();
             reply = other.Received();
         }
 

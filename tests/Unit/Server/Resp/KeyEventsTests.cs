@@ -82,13 +82,9 @@ public sealed class KeyEventsTests : IDisposable
         events.Execute();
         foreach (var expected in keys)
         {
-            string? key;
-            for (var turn = 0; (key = TryTake()) is null; turn++)
-            {
-                Assert.True(turn < 100_000_000, "the feed has ended");
-                await Task.Yield();
-            }
-
+            string? key = null;
+            await Wait.UntilAsync(() => (key = TryTake()) is not null);
+            Assert.NotNull(key);
             Assert.Equal(expected, key);
         }
 

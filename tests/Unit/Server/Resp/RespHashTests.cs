@@ -88,7 +88,7 @@ public sealed class RespHashTests : IDisposable
         Assert.NotEqual("", subscriber.Do("SUBSCRIBE", "__keyspace@0__:h"));
         writer.Do("HSET", "h", "f", "v");
         const string Message = "*3\r\n$7\r\nmessage\r\n$16\r\n__keyspace@0__:h\r\n$4\r\nhset\r\n";
-        Assert.Equal(Message, await subscriber.ReceiveAsync(Message.Length - 1).WaitAsync(TimeSpan.FromSeconds(20)));
+        Assert.Equal(Message, await subscriber.ReceiveAsync(Message.Length - 1).WaitAsync(Wait.Patience));
     }
 
     [Fact]
@@ -247,7 +247,7 @@ public sealed class RespHashTests : IDisposable
         };
         using var client = new RespFixture.Client(new RespServer(context), 64 << 10);
         client.Write("LOCK.WITH lock 1 HSET h f v\r\n"u8);
-        Assert.StartsWith(error, await client.ReceiveAsync(error.Length).WaitAsync(TimeSpan.FromSeconds(20)), StringComparison.Ordinal);
+        Assert.StartsWith(error, await client.ReceiveAsync(error.Length).WaitAsync(Wait.Patience), StringComparison.Ordinal);
     }
 
     [Theory]
@@ -304,7 +304,7 @@ public sealed class RespHashTests : IDisposable
             await Wait.UntilAsync(async () => await client.DoAsync("AUTH", "shop", tokenOfShop) == "+OK\r\n");
         var replies = client.Send(commands + "\r\n");
         while (replies.Length < expected.Length)
-            replies += await client.ReceiveAsync(1).WaitAsync(TimeSpan.FromSeconds(20));
+            replies += await client.ReceiveAsync(1).WaitAsync(Wait.Patience);
         Assert.StartsWith(expected, replies, StringComparison.Ordinal);
     }
 
