@@ -39,6 +39,7 @@ internal sealed class SnapshotReceiver(Replica replica, ReplicaContext context)
     private long _pausedUntil = long.MinValue;
     private long _noRoomUntil = long.MinValue;
     private SnapshotChunk? _snapshot;
+    private ulong? _tooLargeId;
     private long _nextOffset;
     private long _snapshotLength;
     private bool _isAwaitingCheckpoint;
@@ -177,8 +178,10 @@ internal sealed class SnapshotReceiver(Replica replica, ReplicaContext context)
         if (replica.IsBusy)
             return false;
         Abandon();
-        if (!_room.TryReserve(chunk))
+        // The leader ends a refused snapshot. Room that one of its late chunks reserved would keep entries out until the next snapshot.
+        if ((chunk.SnapshotId == _tooLargeId && chunk.Offset > 0) || !_room.TryReserve(chunk))
         {
+            _tooLargeId = chunk.SnapshotId;
             Sometimes.Reached(Sometimes.SnapshotTooLarge);
             Refuse(chunk, isTooLarge: true);
             return false;
