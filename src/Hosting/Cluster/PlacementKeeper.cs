@@ -32,6 +32,9 @@ internal sealed class PlacementKeeper(
     private IReadOnlyList<PlacementNode> _restingNodes = [];
     private (Configuration Configuration, Membership Members, GroupMap Map, IReadOnlyList<PlacementNode> Nodes)? _restingMeta;
 
+    /// <summary>False if the keeper only carries out the catalogue's plan. A simulation's faults make plans that the planner would undo.</summary>
+    public bool ShouldPlan { get; init; } = true;
+
     // Without contact to the meta group, the node's list of members can be out of date.
     public bool IsDue(KeeperRound round) => _runtime.Meta.IsLeaderReachable && DescribeMembers() is { } nodes
         && (HasToPlan(nodes) || NextChanges(nodes).Any() || FindCompletedMoves().Any());
@@ -80,7 +83,7 @@ internal sealed class PlacementKeeper(
     /// </summary>
     private GroupMap? Plan(GroupMap map, IReadOnlyList<PlacementNode> nodes)
     {
-        if (_runtime.Meta.Leader != _self)
+        if (!ShouldPlan || _runtime.Meta.Leader != _self)
             return null;
         var planned = ReplicaPlanner.Next(catalogue.WithReplicationFactor(map), nodes);
         return ReferenceEquals(planned, map) ? null : planned;
@@ -96,16 +99,16 @@ internal sealed class PlacementKeeper(
             // This check runs every second for every group, and rarely finds a change. It allocates nothing.
             var steps = view.Group == NodeConfiguration.MetaGroup
                 ? NextChangeOfMeta(view.Configuration, nodes)
-                : NextChange(_runtime, view, _self);
+                : NextChange(view);
             if (steps.Count > 0)
                 yield return (view.Group, steps);
         }
     }
 
     /// <summary>Returns the next configuration changes of a data group that this node leads; empty if there is none.</summary>
-    internal static IReadOnlyList<(ConfigurationStep Step, ulong Node)> NextChange(NodeRuntime runtime, GroupView view, ulong self) =>
-        runtime.Groups.Find(view.Group) is { } group && !ReplicaPlacement.IsHeldBy(view.Configuration, group.Replicas)
-            ? ReplicaPlacement.NextChange(view.Configuration, group.Replicas, self, runtime.IsConnected, runtime.Groups.Layout)
+    private IReadOnlyList<(ConfigurationStep Step, ulong Node)> NextChange(GroupView view) =>
+        _runtime.Groups.Find(view.Group) is { } group && !ReplicaPlacement.IsHeldBy(view.Configuration, group.Replicas)
+            ? ReplicaPlacement.NextChange(view.Configuration, group.Replicas, _self, _runtime.IsConnected, _runtime.Groups.Layout)
             : [];
 
     private IReadOnlyList<(ConfigurationStep Step, ulong Node)> NextChangeOfMeta(Configuration current, IReadOnlyList<PlacementNode> nodes)
@@ -132,7 +135,7 @@ internal sealed class PlacementKeeper(
     {
         foreach (var view in _runtime.Views)
         {
-            if (view.Leader == _self && view.HasReplica && FindCompletedMove(_runtime, view) is { } group)
+            if (view.Leader == _self && view.HasReplica && FindCompletedMove(view) is { } group)
                 yield return group;
         }
     }
@@ -141,15 +144,15 @@ internal sealed class PlacementKeeper(
     /// Returns the data group if this node leads it, its replicas were moving, and the new configuration is committed;
     /// otherwise null.
     /// </summary>
-    internal static DataGroup? FindCompletedMove(NodeRuntime runtime, GroupView view) =>
+    private DataGroup? FindCompletedMove(GroupView view) =>
         view.CommittedConfiguration is { } held
-            && runtime.Groups.Find(view.Group) is { Former.Count: > 0 } group
+            && _runtime.Groups.Find(view.Group) is { Former.Count: > 0 } group
             && ReplicaPlacement.IsHeldBy(held, group.Replicas)
             ? group
             : null;
 
     /// <summary>Returns the map with a completed move, unless the group has another plan by now.</summary>
-    internal static GroupMap WithCompletedMove(GroupMap map, DataGroup group) =>
+    private static GroupMap WithCompletedMove(GroupMap map, DataGroup group) =>
         map.Find(group.Number) is { Former.Count: > 0 } found && found.Replicas.SequenceEqual(group.Replicas)
             ? map.With(found with { Former = [] })
             : map;

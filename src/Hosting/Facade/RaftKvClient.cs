@@ -98,7 +98,7 @@ public sealed class RaftKvClient : IDisposable
     public void Dispose()
     {
         // Callbacks of the application run on the pool, so they can neither block this call nor make it throw.
-        _ = Tenant.Client.Clock.CancelAsync(_stopping);
+        _ = _stopping.CancelAsync();
         Renewer.Dispose();
         Executor.Dispose();
         _meter.Dispose();

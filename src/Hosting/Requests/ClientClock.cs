@@ -29,14 +29,8 @@ internal class ClientClock(TimeProvider? application = null) : TimeProvider
 
     public virtual Task DelayAsync(TimeSpan time, CancellationToken cancellationToken) => Task.Delay(time, this, cancellationToken);
 
-    /// <summary>Returns the task for a wait on an asynchronous event.</summary>
-    public virtual Task WaitAsync(ValueTask signal) => signal.AsTask();
-
-    /// <summary>Cancels the waits of other tasks.</summary>
-    public virtual Task CancelAsync(CancellationTokenSource source) => source.CancelAsync();
-
     /// <summary>Returns a random time below a bound, so that competing callers do not meet again.</summary>
-    public virtual TimeSpan Jitter(TimeSpan bound) => TimeSpan.FromTicks(Ambient.Random.NextInt64(bound.Ticks));
+    public static TimeSpan Jitter(TimeSpan bound) => TimeSpan.FromTicks(Ambient.Random.NextInt64(bound.Ticks));
 
     /// <summary>Continues a caller whose wait has ended. The calling thread can be a shard's, so the caller never runs within this call.</summary>
     public virtual void Continue(IThreadPoolWorkItem caller) => Ambient.Post(caller);

@@ -32,7 +32,7 @@ internal static class QuotaPages
             catch (QuotaExceededException e) when (
                 isLater && Obstacles.Of(e) == Obstacle.Throttled && (limit is null || clock.GetElapsedTime(began) + longest < limit))
             {
-                pause = (LongestPause / 2) + clock.Jitter(LongestPause / 2);
+                pause = (LongestPause / 2) + ClientClock.Jitter(LongestPause / 2);
             }
         }
     }

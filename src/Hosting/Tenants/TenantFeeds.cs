@@ -45,7 +45,7 @@ internal sealed class TenantFeeds(Catalogue catalogue, GroupRequests requests, T
         var following = feed.RunAsync(stop.Token);
         while (!stop.IsCancellationRequested && !TryRemoveIdle(key))
             await catalogue.Clock.DelayAsync(IdleTime, stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        await catalogue.Clock.CancelAsync(stop).ConfigureAwait(false);
+        await stop.CancelAsync().ConfigureAwait(false);
         await following.ConfigureAwait(false);
     }
 

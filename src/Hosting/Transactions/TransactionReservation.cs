@@ -13,7 +13,7 @@ internal sealed class TransactionReservation(TenantClient client, TransactionRet
     private readonly List<int> _partitions = [];
 
     /// <summary>The number for the <see cref="EndReservationCommand"/> of the commit.</summary>
-    public ulong Id { get; } = (ulong)(retry.Clock.Jitter(TimeSpan.MaxValue / 1024).Ticks ^ client.Executor.Now);
+    public ulong Id { get; } = (ulong)(ClientClock.Jitter(TimeSpan.MaxValue / 1024).Ticks ^ client.Executor.Now);
 
     /// <summary>Time from the grant of the first partition to that of the last one.</summary>
     public TimeSpan GrantSpread { get; private set; }

@@ -93,7 +93,7 @@ internal sealed class TransactionRetry(TenantClient client, long nanoseconds) : 
         if (footprint is null || !await TryReserveAsync(footprint, (_commitBegan ?? Elapsed) - _runBegan, cancellation).ConfigureAwait(false))
         {
             Release();
-            var pause = Clock.Jitter(_bounds.Next());
+            var pause = ClientClock.Jitter(_bounds.Next());
             if (LeftUntilCommit <= pause)
                 throw new TransactionConflictException(key, _conflicts, Elapsed);
             await Clock.DelayAsync(pause, cancellation).ConfigureAwait(false);

@@ -59,7 +59,7 @@ internal sealed class KeySignal(TenantClient client, byte[] key, CancellationTok
 
     public async ValueTask DisposeAsync()
     {
-        await client.Clock.CancelAsync(_stop).ConfigureAwait(false);
+        await _stop.CancelAsync().ConfigureAwait(false);
         await EndWatchAsync().ConfigureAwait(false);
         _stop.Dispose();
     }
@@ -68,7 +68,7 @@ internal sealed class KeySignal(TenantClient client, byte[] key, CancellationTok
     {
         try
         {
-            _woken ??= client.Clock.WaitAsync(_wake.WaitAsync(CancellationToken.None));
+            _woken ??= _wake.WaitAsync(CancellationToken.None).AsTask();
             do
             {
                 _nextBatch ??= changes.MoveNextAsync().AsTask();

@@ -51,7 +51,7 @@ internal static class WatchRequests
         }
         finally
         {
-            await client.Clock.CancelAsync(stop).ConfigureAwait(false);
+            await stop.CancelAsync().ConfigureAwait(false);
         }
     }
 }

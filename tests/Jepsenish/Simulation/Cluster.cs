@@ -33,6 +33,7 @@ internal sealed class Cluster
     {
         (Options, Story) = (options, story);
         Scheduler = new Scheduler();
+        Outside = new(Scheduler, new MachineClock(Scheduler, driftPerMillion: 0), Randomness.Fork(options.Seed, "outside"), static work => work());
         story.Clock = () => Scheduler.Now;
         Wire = new Wire(this, Randomness.Fork(options.Seed, "wire"));
         _machines = [.. Enumerable.Range(1, options.Nodes).Select(n => new Machine((ulong)n, Scheduler, options))];
@@ -52,6 +53,9 @@ internal sealed class Cluster
     public Story Story { get; }
 
     public Scheduler Scheduler { get; }
+
+    /// <summary>Runs the code outside of all processes: workloads, faults and scripts. It never pauses or ends.</summary>
+    public ProcessSimulator Outside { get; }
 
     public Wire Wire { get; }
 
@@ -98,6 +102,13 @@ internal sealed class Cluster
 
     /// <summary>Number of client connections opened.</summary>
     public int LinksOpened { get; set; }
+
+    /// <summary>Runs the next event, as <see cref="Scheduler.Step"/> does. The caller must have entered <see cref="Outside"/>.</summary>
+    public bool Step(long until)
+    {
+        Outside.PostCapturedTasks();
+        return Scheduler.Step(until);
+    }
 
     /// <summary>Lets clients work without pauses for a while, many of them at one machine.</summary>
     public void BeginBurst(long time, Machine? at = null) => (BurstUntil, HotSpot) = (Math.Max(BurstUntil, Scheduler.Now + time), at?.Number);
@@ -213,7 +224,6 @@ internal sealed class Cluster
                 OracleSet.AfterRecovery(process);
             Story.Tell(machine, "started");
             process.Start();
-            Places.Follow(process);
         }
         catch (SimulatedCrashException e)
         {

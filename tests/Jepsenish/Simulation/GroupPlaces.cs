@@ -1,41 +1,25 @@
 using RaftKv.Consensus.Groups;
-using RaftKv.Consensus.Groups.Node;
-using RaftKv.Consensus.Groups.Replicas;
-using RaftKv.Consensus.Placement;
-using RaftKv.Consensus.Raft;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Strings;
-using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
-using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
 using RaftKv.Tests.Jepsenish.Simulation.Faults;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
-using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
 
 namespace RaftKv.Tests.Jepsenish.Simulation;
 
 /// <summary>
-/// Machines that hold each group. This is a record of the catalogue in the meta group, which every node reads from its own replica. The
-/// leader of a group adds and removes replicas accordingly. Uses the decisions of GroupKeeper and PlacementKeeper, but in simulated time
-/// instead of with threads.
+/// The test's view of the catalogue's record of groups, and the fault that assigns a group to other machines. The nodes follow the record
+/// with their <see cref="ProcessKeepers"/>.
 /// </summary>
 internal sealed class GroupPlaces(Cluster cluster)
 {
-    private const long TendInterval = 100 * Millisecond;
-
-    private readonly HashSet<(Process Process, uint Group)> _arriving = [];
-
-    // Machines that vote in the meta group only if necessary.
-    private readonly HashSet<ulong> _drained = [];
-
-    // Latest record that any node has read.
+    // Latest record that any node has applied.
     private GroupMap _latest = GroupMap.CreateFirst(cluster.Options.Groups, cluster.Options.Nodes);
 
     /// <summary>Numbers of the data groups.</summary>
@@ -54,53 +38,17 @@ internal sealed class GroupPlaces(Cluster cluster)
     public bool IsAtRest => !AreMoved || !Recovery.IsAvailable(cluster, NodeConfiguration.MetaGroup)
         || _latest.Groups.All(g => !CanArrive(g) || (g.Former.Count == 0 && cluster.Running.All(p => p.Holds(g.Number) == g.IsOn(p.Machine.Number))));
 
-    /// <summary>Lets a process read the record now and after each change of its meta group replica.</summary>
-    public void Follow(Process process)
+    /// <summary>Reads the record from the state of a process's replica, so that the view does not depend on the keepers.</summary>
+    public void Observe(Process process)
     {
-        var random = Randomness.Fork(cluster.Options.Seed, "groups", (process.Machine.Number << 32) | (uint)process.Machine.Starts);
-        var (isUnderWay, seen) = (false, 0UL);
-        process.Node.Runtime.Owner = new CatalogueFollower(ReadSoon);
-        ReadSoon();
-        if (AreMoved)
-            process.After(random.Time(0, TendInterval), () => TendAgain(process));
-
-        void ReadSoon()
-        {
-            if (isUnderWay)
-                return;
-            isUnderWay = true;
-            process.After(random.Time(0, random.Chance(800) ? 5 * Millisecond : 500 * Millisecond), () =>
-            {
-                isUnderWay = false;
-                if (process.Machine == Uninformed)
-                    ReadSoon();
-                else
-                    seen = Read(process, seen);
-            });
-        }
+        using var value = new PooledBuffer();
+        if (process.Replica(NodeConfiguration.MetaGroup).Machine.State.Read(Keyspace.User, CatalogueKeys.Groups, value, out _))
+            Note(GroupMap.Read(value.Span));
     }
 
-    /// <summary>
-    /// Changes the record through a process, like GroupCatalogue. Returns null if the record did not change or the outcome is unknown.
-    /// </summary>
-    public async Task<GroupMap?> ChangeAsync(Process process, Func<GroupMap, GroupMap> change)
-    {
-        if (await SimulatedOperation.AskAsync(cluster, process, PartitionRoute.Catalogue, OperationKind.Read,
-            into => GetCommand.Encode(into, CatalogueKeys.Groups)) is not { } read)
-            return null;
-        var revision = new CommandResult(read).Revision;
-        var map = new CommandResult(read).Status == ResultStatus.Ok
-            ? GroupMap.Read(new CommandResult(read).Value) : GroupMap.CreateFirst(cluster.Options.Groups, cluster.Options.Nodes);
-        var changed = change(map);
-        if (ReferenceEquals(changed, map))
-            return map;
-        var written = await SimulatedOperation.AskAsync(cluster, process, PartitionRoute.Catalogue, OperationKind.Write,
-            into => CompareAndSetCommand.Encode(into, CatalogueKeys.Groups, Expectation.OfRevision(revision), changed.Write()));
-        if (written is null || new CommandResult(written).Status != ResultStatus.Ok)
-            return null;
-        Note(changed);
-        return changed;
-    }
+    /// <summary>Changes the record through a process. Returns false if the request has failed or its outcome is unknown.</summary>
+    public Task<bool> TryChangeAsync(Process process, Func<GroupMap, GroupMap> change) =>
+        TryRunAsync(process, async () => Note(await process.Keepers.Groups.ChangeAsync(change, CancellationToken.None)));
 
     /// <summary>
     /// Assigns a group to other machines, as many as a valid replication factor and most of them undamaged. Sometimes excludes a machine
@@ -111,9 +59,10 @@ internal sealed class GroupPlaces(Cluster cluster)
         if (random.Chance(150))
         {
             var node = random.Pick(cluster.Machines).Number;
-            if (!_drained.Remove(node))
-                _drained.Add(node);
-            cluster.Story.Tell($"to vote in the meta group only if they must: {string.Join(", ", _drained)}");
+            cluster.Story.Tell($"node {node} is to begin or end draining");
+            Begin(TryRunAsync(process, () => process.Keepers.Members.Records.ChangeAsync(
+                record => record with { Members = [.. record.Members.Select(m => m.Number == node ? m with { Drains = !m.Drains } : m)] },
+                CancellationToken.None)));
             return true;
         }
 
@@ -126,30 +75,9 @@ internal sealed class GroupPlaces(Cluster cluster)
         if (2 * replicas.Select(cluster.Machine).Count(m => !m.IsDamaged && !m.IsGivenUp && !m.WrongStates.Contains(group)) <= count)
             return false;
         cluster.Story.Tell($"group {group} is to be held by {string.Join(", ", replicas.Order())}");
-        Begin(ChangeAsync(process,
+        Begin(TryChangeAsync(process,
             map => map.Find(group) is not { } found || found.Replicas.SequenceEqual(replicas.Order()) ? map : map.With(found.MoveTo(replicas))));
         return true;
-    }
-
-    /// <summary>Lets a process take the next step for each group that it leads.</summary>
-    public void Tend(Process process)
-    {
-        var (runtime, self) = (process.Node.Runtime, process.Machine.Number);
-        if (!runtime.Meta.IsLeaderReachable)
-            return;
-        foreach (var view in runtime.Views.Where(v => v.Leader == self && v.HasReplica).ToList())
-        {
-            var steps = view.Group == NodeConfiguration.MetaGroup
-                ? ReplicaPlacement.NextChange(view.Group, view.Configuration,
-                    [.. runtime.Members.Members.Select(m => new PlacementNode(m.Number, _drained.Contains(m.Number), runtime.IsConnected(m.Number)))],
-                    PlacementKeeper.MetaVoters, runtime.Members.HighestNumber)
-                : PlacementKeeper.NextChange(runtime, view, self);
-            if (steps.Count > 0)
-                Change(process, view.Group, steps);
-            else if (view.Group != NodeConfiguration.MetaGroup && PlacementKeeper.FindCompletedMove(runtime, view) is { } group
-                && _arriving.Add((process, view.Group)))
-                Begin(ArriveAsync(process, group));
-        }
     }
 
     /// <summary>Describes the groups whose machines change.</summary>
@@ -160,37 +88,16 @@ internal sealed class GroupPlaces(Cluster cluster)
     private bool CanArrive(DataGroup group) =>
         Recovery.IsAvailable(cluster, group.Number) && group.Replicas.All(n => cluster.Machine(n).Process is { IsAlive: true });
 
-    private void TendAgain(Process process)
+    private static async Task<bool> TryRunAsync(Process process, Func<Task> request)
     {
-        Tend(process);
-        process.After(TendInterval, () => TendAgain(process));
-    }
-
-    private async Task ArriveAsync(Process process, DataGroup group)
-    {
-        if (await ChangeAsync(process, map => PlacementKeeper.WithCompletedMove(map, group)) is not null)
-            cluster.Story.Tell(process.Machine, $"says that group {group.Number} has arrived at {string.Join(", ", group.Replicas)}");
-        _arriving.Remove((process, group.Number));
-    }
-
-    private void Change(Process process, uint group, IReadOnlyList<(ConfigurationStep Step, ulong Node)> steps)
-    {
-        var change = new ReplicaChange(group, steps,
-            result => cluster.Story.Tell(process.Machine, $"the change of group {group} has ended: {string.Join(", ", steps)}: {result}"));
-        change.Begin();
-        process.Node.Runtime.Shards[NodeConfiguration.ShardOf(group, process.Node.Runtime.Shards.Count)].Inbox.Post(change);
-    }
-
-    private ulong Read(Process process, ulong seen)
-    {
-        using var value = new PooledBuffer();
-        if (!process.Replica(NodeConfiguration.MetaGroup).Machine.State.Read(Keyspace.User, CatalogueKeys.Groups, value, out var header)
-            || header.Revision == seen)
-            return seen;
-        var map = GroupMap.Read(value.Span);
-        Note(map);
-        process.Learn(map);
-        return header.Revision;
+        try
+        {
+            return await new SimulatedExecutor(process).RunAsync(request);
+        }
+        catch (RaftKvException e) when (e is not (GroupChangeException or MembershipException))
+        {
+            return false;
+        }
     }
 
     private void Note(GroupMap map) => _latest = map.Version > _latest.Version ? map : _latest;
@@ -208,10 +115,5 @@ internal sealed class GroupPlaces(Cluster cluster)
         {
             cluster.Problem ??= e;
         }
-    }
-
-    private sealed class CatalogueFollower(Action onChanged) : INodeOwner
-    {
-        public void OnCatalogueChanged() => onChanged();
     }
 }

@@ -90,7 +90,7 @@ internal sealed class Simulation
         });
         try
         {
-            Drive();
+            _cluster.Outside.Enter(Drive);
             if (markers.ContainsKey(Sometimes.ScriptStarved))
                 failure = Sometimes.ScriptStarved;
         }
@@ -361,7 +361,7 @@ internal sealed class Simulation
 
     private void RunUntil(long time)
     {
-        while (_cluster.Scheduler.Step(time))
+        while (_cluster.Step(time))
         {
             if (_cluster.Problem is { } problem)
                 throw problem is SimulationViolationException ? problem : new SimulationViolationException($"a client failed: {problem}");

@@ -142,7 +142,7 @@ internal sealed class Rebalancer(Cluster cluster)
     /// <summary>Repeats a change of the groups until it succeeds. Returns false if the meta group is lost.</summary>
     public async Task<bool> UntilGroupsAsync(Func<GroupMap, GroupMap> change)
     {
-        while (await AnyAsync() is not { } process || await cluster.Places.ChangeAsync(process, change) is null)
+        while (await AnyAsync() is not { } process || !await cluster.Places.TryChangeAsync(process, change))
         {
             if (IsHopeless(0))
                 return false;

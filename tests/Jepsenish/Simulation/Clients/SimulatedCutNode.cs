@@ -3,7 +3,6 @@ using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting.Backup;
-using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Io;
 using RaftKv.Tests.Harness.Scheduling;
@@ -17,7 +16,8 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 /// </summary>
 internal sealed class SimulatedCutNode(Cluster cluster, Process process, SeededRandom random) : RelayExecutor(process.Node.Runtime)
 {
-    private readonly SchedulerClock _clock = new(cluster);
+    // The cut goes on after the process has ended, because a client of the simulation awaits it.
+    private readonly ProcessSimulator _clock = cluster.Outside;
 
     public override TimeProvider CallerClock => _clock;
 
@@ -25,7 +25,7 @@ internal sealed class SimulatedCutNode(Cluster cluster, Process process, SeededR
     public async Task<IClusterCut> OpenAsync()
     {
         var runtime = process.Node.Runtime;
-        // A real node waits at its level gate, which would continue on the thread pool.
+        // A real node waits at its level gate, but that wait would end with the process.
         for (var i = 0; i < 100 && FeatureLevel < RaftKv.Engine.State.FeatureLevel.Of(CommandKind.Cut); i++)
             await _clock.DelayAsync(TimeSpan.FromMilliseconds(50), CancellationToken.None);
         return await new ClusterCuts(this, process.Machine.Number, () => runtime.Groups).OpenAsync(CancellationToken.None);
@@ -42,20 +42,5 @@ internal sealed class SimulatedCutNode(Cluster cluster, Process process, SeededR
         return await SimulatedOperation.RunAsync(
             cluster, process, copy => copy.Route = operation.Route, operation.Kind, into => into.Write(operation.Command.Span), timeout)
             ?? Failed("the process has ended");
-    }
-
-    /// <summary>Goes on after the process has ended, because a client of the simulation awaits the cut.</summary>
-    private sealed class SchedulerClock(Cluster cluster) : ClientClock
-    {
-        public override DateTimeOffset GetUtcNow() => DateTimeOffset.UnixEpoch.AddTicks(cluster.Scheduler.Now / 100);
-
-        public override void Continue(IThreadPoolWorkItem caller) => caller.Execute();
-
-        public override Task DelayAsync(TimeSpan time, CancellationToken cancellationToken)
-        {
-            var done = new TaskCompletionSource();
-            cluster.Scheduler.After((long)time.TotalNanoseconds, done.SetResult);
-            return done.Task;
-        }
     }
 }

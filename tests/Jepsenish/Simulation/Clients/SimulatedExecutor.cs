@@ -25,7 +25,7 @@ internal sealed class SimulatedExecutor(Process process) : IOperationExecutor
 
     public bool ServesRedis { get; init; }
 
-    public TimeProvider CallerClock { get; } = new ProcessTimers(process);
+    public TimeProvider CallerClock => process.Simulator;
 
     /// <summary>Returns the nanoseconds by which an operation leaves late.</summary>
     public Func<Operation, long>? DelayOf { get; init; }

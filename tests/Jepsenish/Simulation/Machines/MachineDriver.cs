@@ -66,14 +66,21 @@ internal sealed class MachineDriver : SteppedDriver
         // A command's thread cannot run the other events: one that ends the process would wait for this thread.
         if (StallFor == 0 || !_turnRuns || OwnThread.IsInCommand || (StallShard is { } shard && shard != _running) || !_random.Chance(500))
             return;
+        Stall();
+    }
+
+    private void Stall()
+    {
         var until = _process.Scheduler.Now + StallFor;
         var stalled = _running;
         (StallFor, _turnRuns) = (0, false);
         _process.Cluster.Story.Tell(_process.Machine, "a turn stands still");
-        while (_process.Cluster.Problem is null && _process.Scheduler.Step(until))
+        _process.Cluster.Outside.Enter(() =>
         {
-        }
-
+            while (_process.Cluster.Problem is null && _process.Cluster.Step(until))
+            {
+            }
+        });
         (_turnRuns, _running) = (true, stalled);
         _process.Cluster.Story.Tell(_process.Machine, "the turn goes on");
     }

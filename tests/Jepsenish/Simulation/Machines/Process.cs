@@ -58,6 +58,7 @@ internal sealed class Process : IProcess
         // Stores add the wrong states that their checkpoints contain.
         machine.WrongStates.Clear();
         var random = Randomness.Fork(options.Seed, "process", (machine.Number << 32) | (uint)++machine.Starts);
+        Simulator = new(Scheduler, Clock, Randomness.Fork(options.Seed, "numbers", (machine.Number << 32) | (uint)machine.Starts), Run);
         var clock = new TurnClock(machine.Clock);
         Transport = new WireTransport(cluster.Wire, this, random);
         Node = NodeStarter.Open(
@@ -134,6 +135,8 @@ internal sealed class Process : IProcess
 
     public OpenNode Node { get; }
 
+    public ProcessSimulator Simulator { get; }
+
     public string Name => Machine.Name;
 
     public ulong Number => Machine.Number;
@@ -144,7 +147,9 @@ internal sealed class Process : IProcess
 
     public IOperationExecutor Executor => Node.Runtime;
 
-    public TenantRouters Routers => field ??= new TenantRouters(Node.Runtime, new ProcessTimers(this));
+    public TenantRouters Routers => field ??= new TenantRouters(Node.Runtime, Simulator);
+
+    public ProcessKeepers Keepers => field ??= new ProcessKeepers(this);
 
     public WireTransport Transport { get; }
 
@@ -192,6 +197,7 @@ internal sealed class Process : IProcess
     {
         Node.Runtime.Start();
         Transport.Start();
+        Keepers.Start();
         if (_cluster.Options.UpgradedAt < long.MaxValue)
             After(Math.Max(0, _cluster.Options.UpgradedAt - Scheduler.Now), () => Node.Runtime.SetFeatureLevel(FeatureLevel.Current));
         if (Node.Directory.Keys is { } keys)
@@ -219,7 +225,7 @@ internal sealed class Process : IProcess
         Scheduler.Note(Machine.Number);
         try
         {
-            action();
+            Simulator.Enter(action);
         }
         catch (Exception e) when (e is SimulatedCrashException || !IsAlive)
         {
@@ -291,7 +297,7 @@ internal sealed class Process : IProcess
             After(0, action);
     }
 
-    /// <summary>Tells the node about the cluster's groups. With a full disk it is told again later, with a failing one it stops.</summary>
+    /// <summary>Tells the node about a script's groups. With a full disk it is told again later, with a failing one it stops.</summary>
     public void Learn(GroupMap groups)
     {
         try
@@ -340,7 +346,7 @@ internal sealed class Process : IProcess
                 NodeName = Machine.Name,
                 RequestTimeout = TimeSpan.FromSeconds(2),
                 Limits = new RespLimits { MaxReplyBytes = _cluster.Options.ReplyBytes },
-                Channels = new ChannelHub(static _ => { }, item => After(SimulatedTime.Microsecond, item.Execute)),
+                Channels = new ChannelHub(static _ => { }, Simulator.Continue),
                 RoutesOf = Routers.Admit,
                 RoutesOfDatabase = (_, _, database) => KeysOf(ListWorkload.GroupOfDatabase(_cluster.Options, group, database)),
                 Limiters = new TenantLimiters(Machine.Clock),
@@ -348,7 +354,7 @@ internal sealed class Process : IProcess
                 Administration = new(Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance, Machine.Clock),
                 WatchKeys = routes => (from, stopped) => new KeyChanges(_cluster, this, group).WatchAsync(routes, from, stopped),
             };
-            server = new RespServer(context, item => After(SimulatedTime.Microsecond, item.Execute));
+            server = new RespServer(context, Simulator.Continue);
             // Few attempts of a simulation have hundreds of calls. With an odd seed, each batch is sent as soon as it is complete.
             if (_cluster.Options.Seed % 2 == 1)
                 ((ScriptService)context.Scripts!).Lanes.CallsSentAhead = 1;

@@ -10,6 +10,7 @@ internal sealed class ClientProcess : IProcess
 {
     private readonly int _thread = Environment.CurrentManagedThreadId;
     private readonly ClientMachine _machine;
+    private readonly ProcessSimulator _simulator;
     private readonly TaskCompletionSource _ended = new();
 
     // The tenants are kept, because the collection of their routers would make a run depend on the garbage collector.
@@ -18,8 +19,9 @@ internal sealed class ClientProcess : IProcess
     public ClientProcess(ClientMachine machine)
     {
         _machine = machine;
+        _simulator = new(Cluster.Scheduler, Clock, Randomness.Fork(Cluster.Options.Seed, Name, (ulong)Cluster.Scheduler.Now), Run);
         var options = new RaftKvClientOptions { Name = Name, Token = ClientNetwork.Token, RequestTimeout = TimeSpan.FromSeconds(2) };
-        Client = new RaftKvClient(options, new DefectLogger(Cluster), machine, Clock, new ProcessTimers(this));
+        Client = new RaftKvClient(options, new DefectLogger(Cluster), machine, Clock, _simulator);
     }
 
     public RaftKvClient Client { get; }
@@ -51,7 +53,7 @@ internal sealed class ClientProcess : IProcess
         else if (IsPaused)
             Cluster.Scheduler.After(PausedUntil - Cluster.Scheduler.Now, () => Run(action));
         else if (IsAlive)
-            action();
+            _simulator.Enter(action);
     }
 
     /// <summary>Runs a call in the process. Returns null if the process ends first.</summary>
@@ -62,7 +64,8 @@ internal sealed class ClientProcess : IProcess
             await Cluster.Scheduler.SleepAsync(PausedUntil - Cluster.Scheduler.Now);
         if (!IsAlive)
             return null;
-        var running = call();
+        Task<T> running = null!;
+        _simulator.Enter(() => running = call());
         await Task.WhenAny(running, _ended.Task);
         return IsAlive ? await running : null;
     }
@@ -71,7 +74,7 @@ internal sealed class ClientProcess : IProcess
     public void End()
     {
         IsAlive = false;
-        Client.Dispose();
+        _simulator.Enter(Client.Dispose);
         Cluster.Scheduler.After(0, _ended.SetResult);
     }
 }

@@ -68,10 +68,13 @@ internal sealed class Stage
         {
             var stage = new Stage(options, story);
             using var listening = Sometimes.Listen(marker => CollectionsMarshal.GetValueRefOrAddDefault(stage._markers, marker, out _)++);
-            prologue?.Invoke(stage);
-            stage.Open();
-            script(stage);
-            stage.Close();
+            stage._cluster.Outside.Enter(() =>
+            {
+                prologue?.Invoke(stage);
+                stage.Open();
+                script(stage);
+                stage.Close();
+            });
         }
 #pragma warning disable CA1031 // whatever it is, it is told with the story
         catch (Exception e)
@@ -575,7 +578,7 @@ internal sealed class Stage
 
     private bool Step(long until)
     {
-        var happened = _cluster.Scheduler.Step(until);
+        var happened = _cluster.Step(until);
         if (_cluster.Problem is { } problem)
             throw new SimulationViolationException($"a client failed: {problem}");
         return happened;
