@@ -18,16 +18,16 @@ internal sealed partial record TestPlace(string Name, string? Project, string Fi
             .Select(row => new TestPlace($"{row[0]} {row[1]}", row[2], row[3])),
     ];
 
-    public bool Selects(DeclaredTest test, bool isSimulated) =>
-        (Project ?? test.Project) == test.Project && Filter.Split('&').All(condition => Holds(condition, test, isSimulated));
+    public bool Selects(DeclaredTest test, string[] times) =>
+        (Project ?? test.Project) == test.Project && Filter.Split('&').All(condition => Holds(condition, test, times));
 
-    private static bool Holds(string condition, DeclaredTest test, bool isSimulated)
+    private static bool Holds(string condition, DeclaredTest test, string[] times)
     {
         var parts = Condition().Match(condition).Groups;
         var values = parts["property"].Value switch
         {
             "Tier" => test.Tiers,
-            "Time" => isSimulated ? ["Simulated"] : [],
+            "Time" => times,
             "FullyQualifiedName" => [test.Name],
             _ => throw new FormatException($"'{condition}' is no simple condition on Tier, Time or FullyQualifiedName"),
         };

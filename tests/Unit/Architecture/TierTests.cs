@@ -37,10 +37,10 @@ public partial class TierTests
         var unused = TestPlace.All.Select(place => place.Name).ToHashSet();
         foreach (var test in DeclaredTest.All)
         {
-            // An attribute can add the trait for simulated time, so both cases must have a place.
-            foreach (var isSimulated in new[] { false, true })
+            // A test must have a place whichever clock it chooses.
+            foreach (var times in (string[][])[[], [Timing.Simulated], [Timing.Simulated, Timing.Real]])
             {
-                var places = TestPlace.All.Where(place => place.Selects(test, isSimulated)).Select(place => place.Name).ToList();
+                var places = TestPlace.All.Where(place => place.Selects(test, times)).Select(place => place.Name).ToList();
                 Assert.True(places.Count == 1, $"{test.Name} runs in [{string.Join(", ", places)}]: correct its traits, or .ci/stages");
                 unused.Remove(places[0]);
             }
@@ -71,6 +71,6 @@ public partial class TierTests
     private static partial Regex NextMember();
 
     [GeneratedRegex(@"\b(?:TestCluster|TestNode|RaftKvNode\.StartAsync|RealCluster|RealTime|ServerProcess|ChildProcess|BuiltProgram|Process\.Start"
-        + @"|Stopwatch|BrowserFact|JobHosts)\b")]
+        + @"|Stopwatch|BrowserFact|JobHosts|PatientCluster)\b")]
     private static partial Regex RealTime();
 }

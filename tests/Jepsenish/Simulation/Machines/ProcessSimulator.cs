@@ -15,6 +15,7 @@ internal sealed class ProcessSimulator : ClientClock, ISimulator, IClock
     private readonly MachineClock _clock;
     private readonly Action<Action> _run;
     private readonly Action<Action> _postTask;
+    private readonly List<object> _kept = [];
 
     /// <param name="scheduler">The scheduler of the run.</param>
     /// <param name="clock">The clocks of the machine.</param>
@@ -57,6 +58,8 @@ internal sealed class ProcessSimulator : ClientClock, ISimulator, IClock
         if (!condition())
             throw new SimulationViolationException($"a process blocks the simulation's thread: {Environment.StackTrace}");
     }
+
+    public void KeepAlive(object item) => _kept.Add(item);
 
     public Channel<T> Adopt<T>(Channel<T> channel) => new EventChannel<T>(channel);
 
