@@ -38,7 +38,8 @@ public sealed class ServerTrustTests : IDisposable
         // Loading the authorities of the system can take a busy machine longer than the command waits.
         var none = Path.Combine(_directory, "none");
         var (exitCode, text) = await BuiltProgram.RunAsync($"\"$0\" {command} --endpoint https://{node.Endpoint}",
-            [("RAFTKV_TOKEN", "secret"), ("SSL_CERT_FILE", none), ("SSL_CERT_DIR", none), .. isTrusted ? new[] { ("RAFTKV_CA", AuthorityFile) } : []]);
+            [("RAFTKV_TOKEN", "secret"), ("SSL_CERT_FILE", none), ("SSL_CERT_DIR", none),
+                .. isTrusted ? new[] { ("RAFTKV_CA", AuthorityFile) } : []]);
         Assert.StartsWith($"raftkv: https://{node.Endpoint} has no valid certificate: {problem}", text, StringComparison.Ordinal);
         Assert.Equal(ExitCode.Unreachable, exitCode);
         Assert.Single(text.Split('\n', StringSplitOptions.RemoveEmptyEntries));
