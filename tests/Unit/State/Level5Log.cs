@@ -39,7 +39,7 @@ internal sealed class Level5Log(CommandDriver group, CommandGenerator generator)
             {
                 0 => [Encoded(generator.Encode)],
                 1 => Chain(),
-                2 => Vote(_random.Next(2) == 0 ? DrawScript() : [DrawRangeCommand(), DrawPost((PostMode)_random.Next(3))]),
+                2 => Vote(_random.Next(2) == 0 ? DrawScript() : DrawTransaction()),
                 3 or 4 => [Encoded(DrawQueueCommand())],
                 5 => [Encoded(DrawLockCommand()), Encoded(DrawLockCommand())],
                 6 => [Encoded(RangeDriver.Batch(DrawRangeCommand(), DrawRangeCommand()))],
@@ -63,6 +63,7 @@ internal sealed class Level5Log(CommandDriver group, CommandGenerator generator)
             (700, default, [spend, StreamDriver.Deliver("s", 50), StreamDriver.Claim("s")]),
             (700, new() { MaxElements = 720 }, [StreamDriver.Deliver("s")]),
             (700, new() { MaxBytes = 1_000 }, [StreamDriver.Deliver("s")]),
+            (700, new() { MaxElements = 700 }, [StreamDriver.Add("s", 0), StreamDriver.Add("s", 0)]),
         ];
         foreach (var (entries, quota, calls) in cases)
         {
@@ -161,6 +162,9 @@ internal sealed class Level5Log(CommandDriver group, CommandGenerator generator)
 
         return [.. commands];
     }
+
+    private Action<PooledBuffer>[] DrawTransaction() =>
+        _random.Next(3) == 0 ? [Cancel(DrawId()), DrawPost(PostMode.Held)] : [DrawRangeCommand(), DrawPost((PostMode)_random.Next(3))];
 
     private Action<PooledBuffer> DrawQueueCommand() => _random.Next(9) switch
     {
