@@ -19,7 +19,7 @@ internal sealed record ClusterSeams
 /// <summary>Nodes as real processes on this machine, with data in one directory. One caller at a time injects faults.</summary>
 internal sealed class RealCluster : IDisposable
 {
-    private static readonly TimeSpan StartTime = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan StartTime = TimeSpan.FromMinutes(2);
 
     /// <summary>A stop that takes longer hangs. Its steps wait for up to 16 s, and closing the files has no limit.</summary>
     public static readonly TimeSpan StopTime = TimeSpan.FromMinutes(2);

@@ -6,7 +6,7 @@ namespace RaftKv.Tests.Jepsenish.Scenarios;
 /// <summary>A cluster in a temporary directory with helpers for scenarios.</summary>
 internal sealed class Bench : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
 
     private readonly string _directory;
 

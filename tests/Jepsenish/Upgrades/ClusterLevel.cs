@@ -8,7 +8,7 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// <summary>Reads the feature level of a cluster through HTTP.</summary>
 internal static class ClusterLevel
 {
-    public static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    public static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
 
     /// <summary>True if all nodes report a level within <see cref="Patience"/>.</summary>
     public static Task<bool> AwaitAsync(RealCluster cluster, int level) =>

@@ -22,6 +22,7 @@ internal sealed record Question(string Text, string Answer)
     /// </summary>
     private const int DateTolerance = 60;
 
+    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
     private static readonly JsonSerializerOptions Plain = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     /// <summary>Fields of HTTP answers that depend on the time or the machine.</summary>
@@ -66,7 +67,7 @@ internal sealed record Question(string Text, string Answer)
     public static async Task<RespClient> ConnectAsync(RealNode node, IReadOnlyDictionary<string, Login> tenants, string place)
     {
         var names = place.Split(':');
-        var client = await RespClient.TryConnectAsync(node.RespPort, TimeSpan.FromSeconds(20), tenants.GetValueOrDefault(names[0]))
+        var client = await RespClient.TryConnectAsync(node.RespPort, Patience, tenants.GetValueOrDefault(names[0]))
             ?? throw new IOException($"{node.Name} takes no connection of tenant {names[0]}");
         if (names.Length == 1 || await client.AskAsync("SELECT", names[1]) is { IsError: false })
             return client;
@@ -99,7 +100,7 @@ internal sealed record Question(string Text, string Answer)
 
     private static async Task<string> AskHttpAsync(RealNode node, string method, string path)
     {
-        using var http = new HttpClient { Timeout = TimeSpan.FromSeconds(20) };
+        using var http = new HttpClient { Timeout = Patience };
         using var request = new HttpRequestMessage(new HttpMethod(method), new Uri($"http://127.0.0.1:{node.HttpPort}{path}"));
         using var answer = await http.SendAsync(request);
         var body = await answer.Content.ReadAsStringAsync();

@@ -21,7 +21,7 @@ internal static class ReleaseCommand
         var buildOnly = new Option<bool>("--build") { Description = "Builds the released program, and records nothing." };
         var surfaceOnly = new Option<bool>("--surface") { Description = "Records the surface alone, no data directories." };
         var command = new Command("release",
-            "Builds a released commit and records its surface and data directories, for the tests of later versions.") { commit, buildOnly, surfaceOnly };
+            "Builds a released commit and records its surface and data, for the tests of later versions.") { commit, buildOnly, surfaceOnly };
         command.SetAction(async (parsed, cancellation) =>
         {
             var release = parsed.GetValue(commit)!;

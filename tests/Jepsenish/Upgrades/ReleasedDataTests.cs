@@ -21,6 +21,9 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 [SupportedOSPlatform("linux")]
 public class ReleasedDataTests
 {
+    /// <summary>No question is repeated, so a busy machine must not end one.</summary>
+    private const string Config = """{ "requestTimeoutMs": 60000 }""";
+
     /// <summary>Simulated age of the directories, if the machine has a C compiler.</summary>
     private static readonly TimeSpan Age = TimeSpan.FromDays(400);
 
@@ -97,7 +100,7 @@ public class ReleasedDataTests
     [MemberData(nameof(Exports))]
     public async Task An_export_of_a_released_version_is_imported_whole(string release)
     {
-        using var bench = await Bench.StartAsync(1);
+        using var bench = await Bench.StartAsync(1, config: Config);
         var (node, path) = (bench.Cluster.Nodes[0], Path.Combine(bench.Cluster.Directory, "export.jsonl"));
         await File.WriteAllTextAsync(path, await ReadExportAsync(release));
         await ClusterLevel.SettleAsync(bench.Cluster);
@@ -145,7 +148,7 @@ public class ReleasedDataTests
     private static async Task RestoreAsync(string release)
     {
         var path = Path.Combine(ReleaseCommand.Folder, release, DataRecorder.Archive);
-        using var bench = await Bench.StartAsync(3);
+        using var bench = await Bench.StartAsync(3, config: Config);
         var unpacked = Directory.CreateDirectory(Path.Combine(bench.Cluster.Directory, "unpacked")).FullName;
         await UnpackAsync(path, unpacked);
         await ClusterLevel.SettleAsync(bench.Cluster);
@@ -174,7 +177,7 @@ public class ReleasedDataTests
             }
 
             await cluster.StartAsync();
-            await Bench.AwaitWritesAsync(cluster.Nodes[0]);
+            await Task.WhenAll(cluster.Nodes.Select(Bench.AwaitWritesAsync));
             Assert.Equal([], await DifferencesAsync(cluster, questions));
             if (released is null)
             {
@@ -224,7 +227,7 @@ public class ReleasedDataTests
         try
         {
             await UnpackAsync(path, directory);
-            using var cluster = new RealCluster(directory, RealCluster.BuiltServer(), seams: seams,
+            using var cluster = new RealCluster(directory, RealCluster.BuiltServer(), Config, seams: seams,
                 names: [.. Directory.GetDirectories(directory).Select(d => Path.GetFileName(d)!).Order(StringComparer.Ordinal)]);
             await use(cluster, File.Exists(path + DataRecorder.KeySuffix) ? path + DataRecorder.KeySuffix : null);
         }

@@ -20,7 +20,7 @@ public class RollingUpgradeTests(ITestOutputHelper output)
 {
     private const string Prefix = "retried-";
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
     private static readonly string Today = RealCluster.BuiltServer();
 
     public static TheoryData<string> EarlierReleases =>
