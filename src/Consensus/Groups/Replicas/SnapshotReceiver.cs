@@ -39,7 +39,7 @@ internal sealed class SnapshotReceiver(Replica replica, ReplicaContext context)
     private long _pausedUntil = long.MinValue;
     private long _noRoomUntil = long.MinValue;
     private SnapshotChunk? _snapshot;
-    private ulong? _tooLargeId;
+    private SnapshotRefused? _refusal;
     private long _nextOffset;
     private long _snapshotLength;
     private bool _isAwaitingCheckpoint;
@@ -56,6 +56,13 @@ internal sealed class SnapshotReceiver(Replica replica, ReplicaContext context)
             return;
         if (context.Now < _pausedUntil || (context.Now < _noRoomUntil && !_room.HasAmpleRoomFor(chunk)))
             return;
+        // The leader ends a refused snapshot. Room that one of its late chunks reserved would keep entries out until the next snapshot.
+        if (_refusal?.SnapshotId == chunk.SnapshotId)
+        {
+            Send(chunk, _refusal);
+            return;
+        }
+
         // The snapshot itself takes some of that room, so its later chunks must not be held to the same condition.
         _noRoomUntil = long.MinValue;
         // Without a state, the first entry of the log has to follow the snapshot.
@@ -178,10 +185,8 @@ internal sealed class SnapshotReceiver(Replica replica, ReplicaContext context)
         if (replica.IsBusy)
             return false;
         Abandon();
-        // The leader ends a refused snapshot. Room that one of its late chunks reserved would keep entries out until the next snapshot.
-        if ((chunk.SnapshotId == _tooLargeId && chunk.Offset > 0) || !_room.TryReserve(chunk))
+        if (!_room.TryReserve(chunk))
         {
-            _tooLargeId = chunk.SnapshotId;
             Sometimes.Reached(Sometimes.SnapshotTooLarge);
             Refuse(chunk, isTooLarge: true);
             return false;
@@ -222,7 +227,7 @@ internal sealed class SnapshotReceiver(Replica replica, ReplicaContext context)
     {
         Sometimes.Reached(Sometimes.SnapshotRefused);
         Abandon();
-        Send(chunk, new SnapshotRefused
+        Send(chunk, _refusal = new SnapshotRefused
         {
             From = replica.Core.Self, To = chunk.From, Term = replica.Core.Term, SnapshotId = chunk.SnapshotId, IsTooLarge = isTooLarge,
         });
