@@ -141,7 +141,7 @@ internal sealed class FaultDriver(Cluster cluster)
             case FaultKind.Membership:
                 // The moment of an election is the most critical one.
                 if (random.Chance(400))
-                    cluster.Oracles.Elections.OnNext(fault.Group, static leader => leader.Keepers.RunRound());
+                    cluster.Oracles.Elections.OnNext(fault.Group, leader => leader.Keepers.ChangeAtOnce(fault.Group));
                 return machine.Process is { IsAlive: true } process && cluster.Places.Move(process, fault.Group, random);
             default:
                 return ApplyToNetwork(fault, machine, random) || ApplyToDisk(fault, machine, random);

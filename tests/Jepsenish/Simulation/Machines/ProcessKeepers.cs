@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups.Node;
+using RaftKv.Consensus.Placement;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
@@ -68,6 +69,18 @@ internal sealed class ProcessKeepers : INodeOwner
         // The faults last for seconds only. So a failed step is repeated soon, as on a node whose readiness is not stable.
         if (isMissed || cluster.Places.AreMoved || cluster.Options.MovesPartitions)
             _timer.RunSoon();
+    }
+
+    /// <summary>Proposes a group's next change twice, beside the keeper. That waits for each change, so its own never overlap.</summary>
+    public void ChangeAtOnce(uint group)
+    {
+        RunRound();
+        var runtime = _process.Node.Runtime;
+        if (runtime.Meta.IsLeaderReachable && runtime.Groups.Find(group) is { } planned && _process.Replica(group)?.View is { } view
+            && !ReplicaPlacement.IsHeldBy(view.Configuration, planned.Replicas)
+            && ReplicaPlacement.NextChange(view.Configuration, planned.Replicas, _process.Number, runtime.IsConnected, runtime.Groups.Layout)
+                is [_, ..] steps)
+            _ = Task.WhenAll(runtime.ChangeReplicasAsync(group, steps), runtime.ChangeReplicasAsync(group, steps));
     }
 
     public void OnCatalogueChanged()
