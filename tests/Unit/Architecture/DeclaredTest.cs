@@ -5,13 +5,14 @@ using RaftKv.Tests.Harness;
 namespace RaftKv.Tests.Unit.Architecture;
 
 /// <summary>A test method of any project, read from the sources.</summary>
-/// <param name="Project">Its folder in <c>tests</c>.</param>
+/// <param name="Project">Its folder in <c>tests</c> or <c>tools</c>.</param>
 /// <param name="Name">Namespace, class and method.</param>
 /// <param name="Attribute">The attribute that makes it a test.</param>
 /// <param name="Tiers">The tier of its class and then its own, as far as they have one.</param>
 internal sealed record DeclaredTest(string Project, string Name, string Attribute, string[] Tiers)
 {
-    public static IReadOnlyList<DeclaredTest> All { get; } = [.. SourceTree.Files("tests").GroupBy(file => file.Path.Split('/')[1]).SelectMany(Read)];
+    public static IReadOnlyList<DeclaredTest> All { get; } =
+        [.. SourceTree.Files("tests").Concat(SourceTree.Files("tools")).GroupBy(file => file.Path.Split('/')[1]).SelectMany(Read)];
 
     private static IEnumerable<DeclaredTest> Read(IGrouping<string, SourceTree.SourceFile> project)
     {
