@@ -278,7 +278,9 @@ internal sealed class SurvivorRecovery
     {
         var storeOptions = FasterStoreOptions.ForTools with
         {
-            MemoryBytes = NodeStarter.PowerOfTwo(options.StoreMemoryBytes), Keys = directory.Keys, IsSynchronous = Ambient.Simulator is not null,
+            MemoryBytes = NodeStarter.PowerOfTwo(options.StoreMemoryBytes),
+            Keys = directory.Keys,
+            IsSynchronous = Ambient.Simulator is not null,
         };
         var stores = new List<FasterStateStore>();
         try

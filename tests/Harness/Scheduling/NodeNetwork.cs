@@ -105,6 +105,9 @@ internal sealed class NodeNetwork(Scheduler scheduler, SeededRandom random)
         {
             if (e.OwnFault is { } fault)
                 judge.Handler.OnRefused(judged.Number, fault, e.Message);
+            // A node without a cluster may itself be the one with the wrong settings.
+            else if (e.IsPermanent && e.Sender == judged.Number && !judge.Rules.Own.Current.IsFinal)
+                judge.Handler.OnRefused(judged.Number, e.Code, e.Message);
             if (e.IsPermanent)
                 judged.Handler.OnRefused(judged == dialler ? expected : dialler.Number, e.Code, e.Message);
         }

@@ -21,6 +21,7 @@ internal static partial class CoreFeatureRules
         "src/Engine/State/Commands/Elements/ElementGetCommand.cs",
         "src/Engine/State/Commands/Elements/ElementRequireCommand.cs",
         "src/Engine/State/Commands/Elements/ElementScanCommand.cs",
+        "src/Engine/State/Commands/Previews/KeyCopy.cs",
         "src/Engine/State/Commands/SortedSets/Combiner.cs",
         "src/Engine/State/Commands/SortedSets/SortedSetGetCommand.cs",
         "src/Engine/State/Commands/SortedSets/SortedSetRandomCommand.cs",
@@ -28,9 +29,11 @@ internal static partial class CoreFeatureRules
         "src/Engine/State/Commands/SortedSets/SortedSetRemoveCommand.cs",
         "src/Engine/State/Commands/SortedSets/SortedSetStoreRangeCommand.cs",
         "src/Engine/State/Commands/Transactions/PrepareTransactionCommand.cs",
+        "src/Engine/State/Commands/Transactions/RangeRequireCommand.cs",
         "src/Engine/State/Commands/Transfers/ActivateCommand.cs",
         "src/Engine/State/Commands/Transfers/FindApplicationKeyCommand.cs",
         "src/Engine/State/Commands/Transfers/RestoreDatesCommand.cs",
+        "src/Engine/State/Encoding/ValueKindTable.cs",
         "src/Engine/State/Execution/KeyTracker.cs",
         "src/Engine/State/Execution/PreparedTransactions.cs",
         "src/Engine/State/Execution/RecordWriter.cs",
@@ -79,7 +82,7 @@ internal static partial class CoreFeatureRules
 
     // Names that have nothing to do with work queues. A new data structure with Queue in its name is added here.
     [GeneratedRegex(@"(?:Concurrent|Priority|Fair|Log|Send|Listener|Callback|Partition|Reservation|Aio|Uring|Device|AdmitTo|[Ss]kips|\bAdd)Queue"
-        + @"|\bQueue\b|Queue(?:d|Prefetch|Depth|Of\b|UserWorkItem)")]
+        + @"|(?<!ValueKind\.)\bQueue\b|Queue(?:d|Prefetch|Depth|Of\b|UserWorkItem)")]
     private static partial Regex OtherQueueName();
 
     // IsInScript only compares ScriptTime with 0.

@@ -59,8 +59,8 @@ public partial class PurityTests
         ["src/Hosting/Requests/ManagedHeap.cs"] = ["Thread", "TickCount64"],
         ["src/Hosting/Requests/NextCaller.cs"] = ["Thread", "ValueTask", "Interlocked"],
         ["src/Hosting/Requests/PendingOperation.cs"] = ["Stopwatch", "ValueTask", "Interlocked"],
-        ["src/Hosting/Requests/RequestMetrics.cs"] = ["Stopwatch", "DateTime", "Random"],
-        ["src/Hosting/Remote/Port/PortOperation.cs"] = ["Stopwatch", "Interlocked"],
+        ["src/Hosting/Requests/RequestMetrics.cs"] = ["Stopwatch", "DateTime", "Random", "Interlocked"],
+        ["src/Hosting/Remote/Port/PortOperation.cs"] = ["Stopwatch"],
         ["src/Hosting/Node/WarmUp/RecoveryWarmUp.cs"] = ["Task"],
         ["src/Hosting/Node/WarmUp/WarmUp.cs"] = ["Task"],
     };

@@ -38,9 +38,12 @@ public class FrozenLevelTests
         "StreamProblem", "Tag", "TransactionEnding", "TransactionOutcome", "ValueKind", "WalRecordType",
     ];
 
-    /// <summary>Further such types from level 5 on, with those of indexes and exports.</summary>
+    /// <summary>Further such types from level 5 on, with those of indexes, exports and the client protocol.</summary>
     private static readonly string[] Level5NumberTypes =
-        ["FieldKind", "LineKind", "OrderedValues", "PostMode", "RecordKeys", "RefusalKind", "ReservationAnswer", "StoredIndexes", "ValueTag"];
+    [
+        "FieldKind", "LineKind", "OrderedValues", "PostMode", "RecordKeys", "RefusalKind", "ReservationAnswer", "StoredIndexes", "ValueTag",
+        "ClientFrame", "GroupReach", "OperationKind", "OperationStatus", "RequestType",
+    ];
 
     private delegate IEnumerable<byte[]> LogSource(int log, CommandDriver group, CommandGenerator generator);
 

@@ -68,8 +68,6 @@ public abstract class WalFixture
     /// <summary>Records the result of each batch.</summary>
     protected sealed class Recorder : IWalCompletion
     {
-        /// <summary>Maximum time for which a test waits for another thread.</summary>
-    
         private int _awaited;
 
         public List<(WalBatch Batch, Exception? Failure)> Results { get; } = [];

@@ -1,5 +1,6 @@
 using RaftKv.Engine;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Requests;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Backup;
 using RaftKv.Tests.Harness.Scheduling;
@@ -46,7 +47,7 @@ internal sealed class WholeRun
     });
 
     private static Task SleepAsync(int from, int to, CancellationToken stop = default) =>
-        Task.Delay(TimeSpan.FromMilliseconds(Ambient.Random.Next(from, to)), Ambient.Time, stop);
+        ClientClock.Default.DelayAsync(TimeSpan.FromMilliseconds(Ambient.Random.Next(from, to)), stop);
 
     private async Task<List<SimulatedNode>> FoundAsync(string prefix, Action<RaftKvOptions> configure)
     {
