@@ -23,6 +23,7 @@ public sealed class DroppedStateTests : IDisposable
 {
     private readonly ShardFixture _node = new(members: 3) { FeatureLevel = FeatureLevel.Current };
     private ulong _index;
+    private ulong _snapshots;
 
     public DroppedStateTests()
     {
@@ -91,6 +92,21 @@ public sealed class DroppedStateTests : IDisposable
         Assert.Equal(0UL, _node.Replica.Machine.Applied.Index);
     }
 
+    /// <summary>The leader has ended that snapshot, so room for it would only keep entries out.</summary>
+    [Fact]
+    public void A_late_chunk_of_a_refused_snapshot_takes_no_room_that_has_become_free()
+    {
+        var memory = _node.Shard.Context.Configuration.Memory;
+        var taken = memory.Budget.Ceiling - memory.Budget.FullAt - (100 << 20);
+        memory.SnapshotIndexes.Add(taken);
+        HearSnapshot(100, indexBytes: 200 << 20);
+        memory.SnapshotIndexes.Add(-taken);
+        HearSnapshot(100, indexBytes: 200 << 20, isRepeated: true);
+        Assert.Equal((_index, 0), (_node.Replica.Machine.Applied.Index, _node.Store.State!.Installing));
+        HearSnapshot(100, indexBytes: 200 << 20);
+        Assert.Equal(0UL, _node.Replica.Machine.Applied.Index);
+    }
+
     [Theory]
     [InlineData(10, false, 0, true)]
     [InlineData(0, false, 0, false)]
@@ -151,13 +167,14 @@ public sealed class DroppedStateTests : IDisposable
         return read;
     }
 
-    private void HearSnapshot(ulong index, long diskBytes = 100, long indexBytes = 100)
+    private void HearSnapshot(ulong index, long diskBytes = 100, long indexBytes = 100, bool isRepeated = false)
     {
+        _snapshots += isRepeated ? 0u : 1;
         var budget = _node.Shard.Context.Configuration.Memory.Budget;
         budget.Add(MemoryPart.Indexes, budget.FullAt);
         _node.Hear(new SnapshotChunk
         {
-            From = 2, To = 1, Term = 1, SnapshotId = 7, SnapshotIndex = index, SnapshotTerm = 1, SnapshotTime = 1_000_000,
+            From = 2, To = 1, Term = 1, SnapshotId = _snapshots, SnapshotIndex = index, SnapshotTerm = 1, SnapshotTime = 1_000_000,
             Configuration = _node.Replica.Core.Configuration, Offset = 0, Checksum = 0, IsLast = false, Data = default,
             DiskBytes = diskBytes, IndexBytes = indexBytes,
         });
