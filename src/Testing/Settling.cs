@@ -10,7 +10,7 @@ internal static class Settling
     /// <summary>True if all nodes are ready and connected, the groups have their feature level, and no replica is going to move.</summary>
     public static bool IsSettled(IReadOnlyList<RaftKvNode> nodes)
     {
-        var isLevelChosen = nodes.Any(node => node.Options.ManualUpgrade);
+        var isLevelChosen = nodes.Any(node => node.Options.ManualUpgrade && node.Runtime.FeatureLevel < FeatureLevel.Current);
         List<PlacementNode> places = [.. nodes.Select(node => new PlacementNode(node.Running.Number, IsDraining: false, IsConnected: true))];
         return nodes.All(node => node.IsReady
             && places.All(place => node.Runtime.IsConnected(place.Number))

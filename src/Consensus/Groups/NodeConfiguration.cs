@@ -152,6 +152,9 @@ public sealed record NodeConfiguration
     /// <summary>Commands of the application that embeds the node, by name; null for none.</summary>
     public IReadOnlyDictionary<string, CustomCode>? CustomCommands { get; init; }
 
+    /// <summary>The data groups that this node leads give only revisions above this one.</summary>
+    public ulong RevisionFloor { get; init; }
+
     /// <summary>Seed of the node's random numbers, for election timeouts.</summary>
     public required ulong Seed { get; init; }
 

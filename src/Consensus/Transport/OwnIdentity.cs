@@ -40,7 +40,7 @@ public sealed class OwnIdentity(NodeIdentity identity, Action<NodeIdentity, IRea
     /// <summary>Becomes part of the cluster's id if this node founds the cluster.</summary>
     public ulong RandomNumber { get; init; }
 
-    /// <summary>Highest feature level at which this node would found a cluster; 0 if an operator raises the level.</summary>
+    /// <summary>Highest feature level at which this node would found a cluster.</summary>
     public int OfferedLevel { get; init; }
 
     /// <summary>

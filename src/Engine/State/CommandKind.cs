@@ -376,6 +376,9 @@ public enum CommandKind : byte
     [SinceLevel(5)]
     RestoreDates = 232,
 
+    [SinceLevel(6)]
+    RaiseRevisions = 233,
+
     // Scripts: 240 and 241
     [SinceLevel(5)]
     Expected = 240,

@@ -5,6 +5,7 @@ using RaftKv.Consensus.Transport.Security;
 using RaftKv.Engine;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Partitions;
 using RaftKv.Hosting.Commands;
 using RaftKv.Hosting.Settings;
 
@@ -480,10 +481,20 @@ public sealed class RaftKvOptions
     /// <remarks>
     /// <see cref="Cluster.MemberDirectory.UpgradeAsync"/> and <c>raftkv cluster upgrade</c> raise the level. Without the option,
     /// the cluster raises the level as soon as all nodes run the new version. One node with the option is enough to keep
-    /// the level of the whole cluster.
+    /// the level of the whole cluster. A new cluster has no previous version, and gets the level of its founders.
     /// </remarks>
     [Setting("Keeps the cluster's feature level until an operator raises it, so that all nodes can return to the previous version")]
     public bool ManualUpgrade { get; set; }
+
+    /// <summary>
+    /// Number above which all new revisions and fencing tokens lie, for a cluster whose clocks are or were wrong. Defaults to 0.
+    /// Allowed: 0 to 8700000000000000.
+    /// </summary>
+    /// <remarks>Give it to all nodes. Revisions never go back, also when the option is removed. See docs/guide/locks.md.</remarks>
+    [Setting(
+        "Number above which all new revisions and fencing tokens lie, for a cluster whose clocks are or were wrong",
+        Minimum = 0, Maximum = RevisionClock.Highest)]
+    public long RevisionFloor { get; set => field = InRange(value); }
 
     /// <summary>
     /// Time for which a node that stops still serves requests while it reports that it is not ready. Defaults to none.
@@ -571,6 +582,9 @@ public sealed class RaftKvOptions
 
     /// <summary>True for a node of a test, whose memory budget must not depend on the other nodes of the process.</summary>
     internal bool HasOwnMemory { get; set; }
+
+    /// <summary>True to found a cluster without a feature level, as the first versions do. For tests.</summary>
+    internal bool FoundsAtFirstLevel { get; set; }
 
     /// <summary>Memory from which the default sizes of queues follow. A small <see cref="MemoryBytes"/> acts like a small process.</summary>
     internal long SizingBytes => MemoryBytes > 0 && MemoryBytes < MemoryDefaults.Available / 2 ? 2 * MemoryBytes : MemoryDefaults.Available;

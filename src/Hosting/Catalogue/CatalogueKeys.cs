@@ -30,9 +30,6 @@ internal static class CatalogueKeys
     /// <summary>Key of the greatest revision of all dropped tenants.</summary>
     public static readonly byte[] LastRevision = "last-revision"u8.ToArray();
 
-    /// <summary>Key of the greatest distance by which a restore or a recovery has raised revisions above the date.</summary>
-    public static readonly byte[] RevisionLead = "revision-lead"u8.ToArray();
-
     /// <summary>Followed by the number of each cluster from whose backup this one has restored all tenants.</summary>
     public static readonly byte[] AncestorPrefix = "restored-from/"u8.ToArray();
 

@@ -281,7 +281,7 @@ public sealed class GroupCatalogue
             return null;
         CheckRemovable(group, map.DefaultRoute);
         var next = ConvertErrors(() => map.Without(group)).DefaultRoute;
-        var last = await _tenants.Partitions.FindLastLostRevisionAsync(cancellationToken).ConfigureAwait(false);
+        var last = _tenants.Partitions.LastLostRevision;
         await _tenants.Partitions.SendChangeAsync(next, into => SetPartitionCommand.EncodeSuccession(into, last), cancellationToken)
             .ConfigureAwait(false);
         return next;

@@ -27,7 +27,7 @@ namespace RaftKv.Hosting.Cluster;
 /// <remarks>
 /// 1. The data directory gets a new cluster id. From then on, the node refuses the other members.
 /// 2. The node runs without a network as the only voter of all groups, applies its whole log, and becomes the only member in the catalogue.
-/// 3. All groups continue at one later log index, which is <see cref="Jump"/> above the greatest revision and the date.
+/// 3. All groups continue at the log index that the <see cref="RevisionClock"/> gives, without locks, leases and deliveries.
 /// 4. The list of members in the data directory names this node only. The recovery is complete.
 /// <para>Invariant: new revisions and fencing tokens are greater than all that the lost majority can have given:
 /// <c>SurvivorRecoveryTests</c>.</para>
@@ -36,9 +36,6 @@ namespace RaftKv.Hosting.Cluster;
 /// </remarks>
 internal sealed class SurvivorRecovery
 {
-    /// <summary>Number of skipped log indexes: 100,000 entries per second for 127 days. Revisions have 60 bits.</summary>
-    public const ulong Jump = 1UL << 40;
-
     /// <summary>Attempts to save a state that holds the whole log. A leader may append an entry of its own after the checkpoint.</summary>
     private const int MaxRuns = 5;
 
@@ -235,21 +232,10 @@ internal sealed class SurvivorRecovery
         }
 
         var update = new CatalogueUpdate().Put(CatalogueKeys.Members, alone.Write()).Put(CatalogueKeys.Groups, map.Write());
-        // The log is closed when the revisions jump, so the jump is recorded first. The margin after a loss covers the entries in between.
-        var revisions = new TenantPartitions(catalogue, new GroupRequests(runtime, timeout), () => node.Ring);
-        var last = (await Task.WhenAll(runtime.Shards.Select(FindMaxRevisionAsync)).WaitAsync(cancellationToken).ConfigureAwait(false)).Max();
-        await revisions.RecordJumpAsync(update, last + Jump, runtime.Meta.FeatureLevel, cancellationToken).ConfigureAwait(false);
         await catalogue.TryWriteAsync(update, cancellationToken).ConfigureAwait(false);
         await runtime.SetGroupsAsync(map).ConfigureAwait(false);
         await AwaitAppliedAsync(runtime, cancellationToken).ConfigureAwait(false);
         return new CatalogueChange(alone.ToMembership(), partitions);
-    }
-
-    private static Task<ulong> FindMaxRevisionAsync(Shard shard)
-    {
-        var found = new TaskCompletionSource<ulong>(TaskCreationOptions.RunContinuationsAsynchronously);
-        shard.Inbox.Post(() => found.SetResult(shard.Context.Replicas.Select(r => r.Machine.MaxRevision).DefaultIfEmpty().Max()));
-        return found.Task;
     }
 
     /// <summary>Waits until this node leads every group that it holds, and has applied all of its log.</summary>
@@ -301,8 +287,7 @@ internal sealed class SurvivorRecovery
                         + "has its keys in the first one only. They would be lost: recover another survivor, or keep this data directory");
             }
 
-            // An empty group can get a partition whose revisions came from another group. A lost group can have begun at a later date.
-            var next = Jump + Math.Max(machines.Max(m => m.Machine.MaxRevision), Partition.RevisionAt(MonotonicClock.Current.UnixMilliseconds));
+            var next = RevisionClock.Above(machines.Max(m => m.Machine.MaxRevision), MonotonicClock.Current.UnixMilliseconds);
             foreach (var (replica, machine) in machines)
             {
                 using var configuration = new PooledBuffer();

@@ -40,9 +40,6 @@ internal sealed record NodeEnvironment
     /// <summary>True if the node runs without its peers, to save what it has.</summary>
     public bool IsAlone { get; init; }
 
-    /// <summary>True if a new cluster begins at feature level 0, as with earlier versions, so that a simulation can upgrade it.</summary>
-    public bool FoundsAtFirstLevel { get; init; }
-
     /// <summary>Joins a running cluster; null to create a cluster.</summary>
     public Func<Admission>? Join { get; init; }
 

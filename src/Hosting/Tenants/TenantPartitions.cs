@@ -14,31 +14,11 @@ namespace RaftKv.Hosting.Tenants;
 /// <summary>Numbers and places partitions, and creates and removes them in their groups. Thread-safe.</summary>
 internal sealed class TenantPartitions(Catalogue catalogue, GroupRequests requests, Func<HashRing?> findRing)
 {
-    /// <summary>
-    /// Distance between the revisions that a lost cluster or group is known to have given, and new ones. It may have gone on for years, and its
-    /// fencing tokens must stay the smaller ones. Revisions have 60 bits.
-    /// </summary>
-    public const ulong MarginAfterLoss = 1UL << 40;
-
     /// <summary>Assigns partitions to groups, as this node knows them.</summary>
     public HashRing Ring => findRing() ?? throw new UnavailableException(UnavailableCause.NoLeader, "The node has not started yet.");
 
-    private ulong RevisionOfDate => Partition.RevisionAt(WallTime.Of(catalogue.Executor));
-
-    /// <summary>Returns an upper bound for the revisions of a group that is given up, which cannot tell them.</summary>
-    public async Task<ulong> FindLastLostRevisionAsync(CancellationToken cancellationToken) =>
-        (await ReadNumberAsync(CatalogueKeys.RevisionLead, cancellationToken).ConfigureAwait(false)).Value + RevisionOfDate + MarginAfterLoss;
-
-    /// <summary>Makes <see cref="FindLastLostRevisionAsync"/> cover partitions whose revisions jump to <paramref name="revision"/>.</summary>
-    public async Task RecordJumpAsync(CatalogueUpdate update, ulong revision, int featureLevel, CancellationToken cancellationToken)
-    {
-        var lead = revision - Math.Min(revision, RevisionOfDate);
-        if (lead <= MarginAfterLoss || featureLevel < DataGroup.LossLevel)
-            return;
-        var known = await ReadNumberAsync(CatalogueKeys.RevisionLead, cancellationToken).ConfigureAwait(false);
-        if (known.Value < lead)
-            update.Require(CatalogueKeys.RevisionLead, known.Revision).Put(CatalogueKeys.RevisionLead, lead);
-    }
+    /// <summary>Upper bound for the revisions of a group that is given up, which cannot tell them.</summary>
+    public ulong LastLostRevision => RevisionClock.At(WallTime.Of(catalogue.Executor));
 
     /// <summary>Waits until this node's ring matches the groups in the catalogue. Returns the ring and the revision of the groups.</summary>
     public async Task<(HashRing Ring, ulong Revision)> CurrentRingAsync(CancellationToken cancellationToken)
@@ -111,8 +91,7 @@ internal sealed class TenantPartitions(Catalogue catalogue, GroupRequests reques
             answers.AddRange(await Task.WhenAll(dropped).ConfigureAwait(false));
         }
 
-        var lost = answers.Exists(a => a is null) ? await FindLastLostRevisionAsync(cancellationToken).ConfigureAwait(false) : 0;
-        var last = answers.Max(a => a?.Revision ?? lost);
+        var last = answers.Max(a => a?.Revision ?? LastLostRevision);
         await catalogue.UpdateAsync(PrepareAsync, cancellationToken).ConfigureAwait(false);
 
         async Task PrepareAsync(CatalogueUpdate update)
@@ -136,11 +115,18 @@ internal sealed class TenantPartitions(Catalogue catalogue, GroupRequests reques
         var routes = new List<PartitionRoute> { catalogue.Executor.DefaultRoute };
         await foreach (var entry in catalogue.ListTenantsAsync(cancellationToken).ConfigureAwait(false))
             routes.AddRange(entry.Record.Partitions.Select(p => p.Route));
+        var last = await FindLastRevisionAsync(routes, cancellationToken).ConfigureAwait(false);
+        // Read this last, so that it includes tenants that were dropped meanwhile.
+        return Math.Max(last, (await ReadLastRevisionAsync(cancellationToken).ConfigureAwait(false)).Value);
+    }
+
+    /// <summary>Returns the greatest revision of some partitions.</summary>
+    public async Task<ulong> FindLastRevisionAsync(IEnumerable<PartitionRoute> routes, CancellationToken cancellationToken)
+    {
         var last = 0UL;
         foreach (var some in routes.Where(route => !requests.IsGivenUp(route.Group)).Chunk(GroupRequests.AtATime))
             last = Math.Max(last, (await Task.WhenAll(some.Select(RevisionOfAsync)).ConfigureAwait(false)).Max());
-        // Read this last, so that it includes tenants that were dropped meanwhile.
-        return Math.Max(last, (await ReadLastRevisionAsync(cancellationToken).ConfigureAwait(false)).Value);
+        return last;
 
         async Task<ulong> RevisionOfAsync(PartitionRoute route)
         {

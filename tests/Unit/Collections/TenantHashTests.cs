@@ -162,7 +162,7 @@ public sealed partial class TenantHashTests
     [Fact]
     public async Task Calls_are_refused_at_once_until_the_feature_level_is_raised()
     {
-        await using var cluster = await TestCluster.StartAsync(1, o => (o.ManualUpgrade, o.RequestTimeout) = (true, TimeSpan.FromHours(1)));
+        await using var cluster = await TestCluster.StartAsync(1, o => (o.KeepsFirstLevel, o.RequestTimeout) = (true, TimeSpan.FromHours(1)));
         var (tenant, hash) = (cluster.Tenant, cluster.Tenant.Hash("h"));
         Func<Task>[] calls =
         [
@@ -183,7 +183,7 @@ public sealed partial class TenantHashTests
     [Fact]
     public async Task A_level_that_is_only_recorded_allows_reads_and_no_writes()
     {
-        await using var cluster = await TestCluster.StartAsync(1, o => o.ManualUpgrade = true);
+        await using var cluster = await TestCluster.StartAsync(1, o => o.KeepsFirstLevel = true);
         cluster.Nodes[0].Node.Runtime.Versions.ClusterLevel = 3;
         var hash = cluster.Tenant.Hash("h");
         Assert.Equal(0, await hash.CountAsync());

@@ -265,7 +265,7 @@ public sealed class WorkerPoolTests : IAsyncLifetime, IDisposable
     [Fact]
     public async Task The_pool_names_the_missing_feature_level_and_begins_after_the_upgrade()
     {
-        await using var cluster = new ClusterOnDisk(1, o => o.ManualUpgrade = true);
+        await using var cluster = new ClusterOnDisk(1, o => o.KeepsFirstLevel = true);
         await cluster.StartAllAsync();
         _node = cluster[0];
         await CreateAsync("a");

@@ -35,7 +35,7 @@ public sealed class ClusterUpgradeTests
     [Fact]
     public async Task With_manual_upgrade_the_previous_version_can_read_the_data_until_the_operator_upgrades()
     {
-        await using var cluster = new TestCluster(3, options => options.ManualUpgrade = true);
+        await using var cluster = new TestCluster(3, options => options.KeepsFirstLevel = true);
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("k", "1");
         await cluster.StopAsync(2);
@@ -67,7 +67,7 @@ public sealed class ClusterUpgradeTests
     [Fact]
     public async Task An_unused_group_accepts_writes_while_an_upgrade_awaits_a_dead_node()
     {
-        await using var cluster = new TestCluster(3, options => options.ManualUpgrade = true);
+        await using var cluster = new TestCluster(3, options => options.KeepsFirstLevel = true);
         await cluster.StartAllAsync();
         await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WithPatience();
         await cluster.StopAsync(2);
@@ -80,7 +80,7 @@ public sealed class ClusterUpgradeTests
     [Fact]
     public async Task One_node_with_manual_upgrade_prevents_an_automatic_upgrade()
     {
-        await using var cluster = new TestCluster(3, options => options.ManualUpgrade = options.NodeName == "n1");
+        await using var cluster = new TestCluster(3, options => options.KeepsFirstLevel = options.NodeName == "n1");
         await cluster.StartAllAsync();
         await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WithPatience();
         await Wait.UntilAsync(() => cluster.Nodes.All(n => n!.Describe().Nodes.All(m => m.Alive)));
@@ -92,7 +92,7 @@ public sealed class ClusterUpgradeTests
     [Fact]
     public async Task A_backup_that_waits_for_the_feature_level_names_the_node_with_manual_upgrade_and_the_command()
     {
-        await using var cluster = new TestCluster(3, options => options.ManualUpgrade = options.NodeName == "n2");
+        await using var cluster = new TestCluster(3, o => (o.FoundsAtFirstLevel, o.ManualUpgrade) = (true, o.NodeName == "n2"));
         await cluster.StartAllAsync();
         await Wait.UntilAsync(() => cluster.Nodes.All(n => n!.Describe().Nodes.All(m => m.Alive)));
         var refusal = await Assert.ThrowsAsync<CutException>(() => cluster[0].Cuts.OpenAsync(CancellationToken.None));

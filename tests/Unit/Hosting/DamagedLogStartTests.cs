@@ -25,7 +25,7 @@ public sealed class DamagedLogStartTests
     public async Task The_doctor_and_the_node_report_damage_that_does_not_prevent_the_start()
     {
         // At the first level, a leader writes no entries of its own that could follow the last checkpoint.
-        await using var cluster = new TestCluster(1, options => options.ManualUpgrade = true);
+        await using var cluster = new TestCluster(1, options => options.KeepsFirstLevel = true);
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("a", "1");
         await cluster.StopAsync(0);
@@ -43,7 +43,7 @@ public sealed class DamagedLogStartTests
     [Fact]
     public async Task A_node_starts_if_the_first_entry_behind_the_damage_continues_its_checkpoint()
     {
-        await using var cluster = new TestCluster(1, options => options.ManualUpgrade = true);
+        await using var cluster = new TestCluster(1, options => options.KeepsFirstLevel = true);
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("a", "1");
         await cluster.StopAsync(0);

@@ -148,7 +148,7 @@ public sealed class DamagedStoreTests
     [Fact]
     public async Task A_running_node_repairs_the_small_files_that_its_next_start_needs()
     {
-        await using var cluster = new TestCluster(1, o => (o.Shards, o.ScrubRate, o.ManualUpgrade) = (1, 0, true));
+        await using var cluster = new TestCluster(1, o => (o.Shards, o.ScrubRate, o.KeepsFirstLevel) = (1, 0, true));
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("a", "1");
         await cluster[0].Runtime.CheckpointAsync(Patience);

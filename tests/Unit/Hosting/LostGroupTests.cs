@@ -380,7 +380,7 @@ public sealed class LostGroupTests
     {
         var cluster = new TestCluster(3, o =>
         {
-            (o.Groups, o.ReplicationFactor, o.RequestTimeout, o.ManualUpgrade) = (3, 1, Patience / 2, !isUpgraded);
+            (o.Groups, o.ReplicationFactor, o.RequestTimeout, o.KeepsFirstLevel) = (3, 1, Patience / 2, !isUpgraded);
             o.ClientAddress = Ambient.Simulator is not null ? null : "127.0.0.1:0";
         });
         await cluster.StartAllAsync();

@@ -162,7 +162,7 @@ public sealed partial class RangeTests : IAsyncLifetime
     [Fact]
     public async Task Calls_that_need_a_later_feature_level_are_refused_at_once()
     {
-        await using var cluster = await MemoryCluster.StartAsync(1, o => (o.ManualUpgrade, o.RequestTimeout) = (true, TimeSpan.FromHours(1)));
+        await using var cluster = await MemoryCluster.StartAsync(1, o => (o.KeepsFirstLevel, o.RequestTimeout) = (true, TimeSpan.FromHours(1)));
         var kv = cluster.Tenant;
         Assert.Equal(3, (await kv.GetManyAsync(await FillAsync(kv, "k", 3))).Count);
         Assert.Equal(3, (await kv.GetPageAsync(KeyRange.All)).Items.Count);

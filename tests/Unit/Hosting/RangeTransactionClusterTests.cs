@@ -75,7 +75,7 @@ public sealed class RangeTransactionClusterTests
     [Fact]
     public async Task An_earlier_feature_level_refuses_the_transaction_at_once()
     {
-        await using var cluster = await MemoryCluster.StartAsync(1, o => (o.ManualUpgrade, o.RequestTimeout) = (true, TimeSpan.FromHours(1)));
+        await using var cluster = await MemoryCluster.StartAsync(1, o => (o.KeepsFirstLevel, o.RequestTimeout) = (true, TimeSpan.FromHours(1)));
         foreach (var action in new Func<TenantTransaction, Task>[] { tx => NamesAsync(tx), async tx => tx.Put("x", await NamesAsync(tx)) })
         {
             var running = cluster.Tenant.TransactAsync(action).WaitAsync(TimeSpan.FromMinutes(1), Ambient.Time);

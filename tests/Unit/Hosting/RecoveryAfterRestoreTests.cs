@@ -1,4 +1,6 @@
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
+using RaftKv.Engine.State.Partitions;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Tests.Harness;
 using Xunit;
@@ -12,7 +14,7 @@ public sealed class RecoveryAfterRestoreTests
 {
     /// <summary>Revisions far ahead of the date would stay above those of a later restore.</summary>
     [Fact]
-    public async Task A_recovery_raises_the_revisions_of_restored_and_new_tenants_by_one_jump()
+    public async Task A_recovery_raises_the_revisions_of_restored_and_new_tenants_to_the_clock()
     {
         await using var cluster = new TestCluster(3);
         await cluster.StartAllAsync();
@@ -33,12 +35,14 @@ public sealed class RecoveryAfterRestoreTests
         var before = (await cluster[0].DefaultTenant.PutAsync("before", "v")).Revision;
         for (var i = 2; i >= 0; i--)
             await cluster.StopAsync(i);
+        var date = RevisionClock.At(Ambient.Time.GetUtcNow().ToUnixTimeMilliseconds());
         await SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(default).WithPatience();
 
         var survivor = await cluster.StartAsync(0);
         await survivor.FirstReady.WithPatience();
         foreach (var tenant in new[] { survivor.DefaultTenant, survivor.Tenants.Open("orders"), await survivor.Tenants.CreateAsync("dropped") })
-            Assert.InRange((await tenant.PutAsync("after", "v")).Revision, before + SurvivorRecovery.Jump, before + (2 * SurvivorRecovery.Jump));
+            Assert.InRange((await tenant.PutAsync("after", "v")).Revision,
+                Math.Max(before + 1, date), RevisionClock.At(Ambient.Time.GetUtcNow().ToUnixTimeMilliseconds() + 1));
         var joined = await cluster.JoinAsync("n4");
         await joined.FirstReady.WithPatience();
         Assert.Equal("v", (await joined.Tenants.Open("orders").GetAsync("k"))?.Text);

@@ -4,6 +4,7 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Partitions;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Locks;
@@ -35,7 +36,7 @@ public sealed class SurvivorRecoveryTests
             await cluster.StopAsync(i);
 
         var recovery = SurvivorRecovery.Open(cluster.DirectoryOf(0));
-        var date = (ulong)Ambient.Time.GetUtcNow().ToUnixTimeMilliseconds() * 1_000;
+        var date = RevisionClock.At(Ambient.Time.GetUtcNow().ToUnixTimeMilliseconds());
         Assert.Equal(["n2", "n3"], recovery.Inspect().Others);
         Assert.Empty(await recovery.RunAsync(default).WithPatience());
         Assert.Empty(recovery.Inspect().Others);
@@ -46,14 +47,8 @@ public sealed class SurvivorRecoveryTests
         var kept = survivor.Tenants.Open("orders");
         Assert.Equal("2", (await kept.GetAsync("o"))?.Text);
         await kept.PutAsync("o", "3");
-        Assert.True((await kept.GetAsync("o"))!.Value.Revision >= Math.Max(before, date) + SurvivorRecovery.Jump);
-        Assert.Equal(
-            (false, "a"),
-            await survivor.DefaultTenant.AcquireLockAsync("lock", "b", new LockOptions { Wait = TimeSpan.Zero }) is var held
-                ? (held.IsHeld, held.Holder)
-                : default);
-        Assert.True(
-            (await survivor.DefaultTenant.AcquireLockAsync("other", "b", TimeSpan.FromMinutes(5))).FencingToken > token + SurvivorRecovery.Jump);
+        Assert.True((await kept.GetAsync("o"))!.Value.Revision > Math.Max(before, date));
+        Assert.True((await survivor.DefaultTenant.AcquireLockAsync("lock", "b", new LockOptions { Wait = TimeSpan.Zero })).FencingToken > token);
         Assert.Equal(["n1"], (await survivor.Members.ListAsync()).Select(m => m.Name));
 
         await using var lost = await cluster.StartAsync(1);
@@ -136,7 +131,8 @@ public sealed class SurvivorRecoveryTests
             var tenant = survivor.Tenants.Open(name);
             await tenant.PutAsync("new", "2");
             Assert.Equal(held.Contains(group) ? "1" : null, (await tenant.GetAsync("k"))?.Text);
-            Assert.InRange((await tenant.GetAsync("new"))!.Value.Revision, last + SurvivorRecovery.Jump + 1, last + (3 * SurvivorRecovery.Jump));
+            Assert.InRange((await tenant.GetAsync("new"))!.Value.Revision,
+                last + 1, RevisionClock.At(Ambient.Time.GetUtcNow().ToUnixTimeMilliseconds() + 1));
         }
     }
 

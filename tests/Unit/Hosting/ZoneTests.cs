@@ -31,7 +31,7 @@ public class ZoneTests
     public async Task A_zone_counts_from_the_upgrade_on_and_changes_with_a_restart()
     {
         var zone = "a";
-        await using var cluster = new TestCluster(1, o => (o.Zone, o.LeaderZone, o.ManualUpgrade) = (zone, "b", true));
+        await using var cluster = new TestCluster(1, o => (o.Zone, o.LeaderZone, o.KeepsFirstLevel) = (zone, "b", true));
         await cluster.StartAllAsync();
         await cluster[0].FirstReady;
         var joined = await cluster.JoinAsync("n2", o => o.Zone = "c");

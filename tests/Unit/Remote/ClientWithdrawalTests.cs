@@ -20,7 +20,7 @@ public sealed class ClientWithdrawalTests
     {
         await using var cluster = await TestCluster.StartAsync(1, options =>
         {
-            options.ManualUpgrade = true;
+            options.KeepsFirstLevel = true;
             options.RequestTimeout = TimeSpan.FromMinutes(1);
         });
         var node = cluster.Nodes[0].Node;

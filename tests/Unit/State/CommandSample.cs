@@ -104,6 +104,7 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.QueueImport] =
             new(into => QueueImportCommand.Encode(into, "q"u8, new(default(MessageState) with { Id = new byte[1] }, 5, [1]))),
         [CommandKind.QueueCancel] = new(QueueDriver.Cancel("id")) { Before = QueueDriver.Fill },
+        [CommandKind.RaiseRevisions] = new(into => RaiseRevisionsCommand.Encode(into, 5_000)) { Address = 0 },
         [CommandKind.SetWallLead] = new(into => SetWallLeadCommand.Encode(into, 5_000)) { Address = 0 },
         [CommandKind.QueueComplete] = new(QueueDriver.Complete(QueueDriver.FilledNumber, 1)) { Before = QueueDriver.Fill },
         [CommandKind.QueueRedeem] = new(QueueDriver.Redeem) { Before = QueueDriver.Fill },

@@ -60,6 +60,8 @@ internal static class LargestCommands
         or CommandKind.QueuePoll or CommandKind.QueueCancel or CommandKind.SetWallLead or CommandKind.StreamImport
         or CommandKind.QueueRemove or CommandKind.QueueComplete or CommandKind.ConfirmResults or CommandKind.SetMemoryCeiling
         or CommandKind.ReserveKeys or CommandKind.EndReservation or CommandKind.QueueMeasure
+        // Its work follows the number of partitions, and no client can send it.
+        or CommandKind.RaiseRevisions
         // Other threads read the frozen state of a cut.
         or CommandKind.Cut or CommandKind.ResumeCut or CommandKind.UpdateCut or CommandKind.DescribeCut or CommandKind.SummarizeCut
         or CommandKind.ReadCut;

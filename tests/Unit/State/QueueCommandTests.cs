@@ -310,6 +310,25 @@ public sealed class QueueCommandTests : IDisposable
         }
     }
 
+    [Theory]
+    [InlineData(5, false)]
+    [InlineData(5, true)]
+    [InlineData(6, false)]
+    [InlineData(6, true)]
+    public void Only_a_recovery_ends_a_delivery_and_no_raise_or_move_changes_that(int level, bool recovers)
+    {
+        _group.Run(Add("a"));
+        using var group = MoveTo(_group, 0, level);
+        var taken = QueueTakeCommand.ReadResult(group.Run(Take(1))).Messages[0];
+        if (recovers)
+            group.Machine.SkipTo(level < RevisionClock.Level ? RevisionClock.EarlierJump : 100);
+        group.Run(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+        group.Run(into => RaiseRevisionsCommand.Encode(into, RevisionClock.At(0)));
+        using var moved = MoveTo(group, 0);
+        moved.Run(Settle(Settlement.Complete, Text(taken.Number), taken.State.Token));
+        Assert.Equal(recovers ? 1 : 0, moved.CountMessages("q"));
+    }
+
     [Fact]
     public void Messages_of_one_entry_keep_their_order()
     {
@@ -486,6 +505,8 @@ public sealed class QueueCommandTests : IDisposable
     {
         var (group, to) = (from.State.Group, new CommandDriver(from.State.Group + 1) { Time = from.Time + lead });
         to.Apply(into => SetFeatureLevelCommand.Encode(into, level));
+        if (level >= RevisionClock.Level)
+            to.Apply(into => RaiseRevisionsCommand.Encode(into, 0));
         to.Partition = from.Partition + 1;
         to.Run(into => SetPartitionCommand.Encode(into, default, droppedRevision));
         to.Run(into => DropPartitionCommand.Encode(into));

@@ -38,6 +38,8 @@ internal sealed class Proposals(
     /// <summary>Delays commands that conflict with a transaction.</summary>
     public TransactionGate Gate { get; } = new(machine.State.Group, machine, core, context.Time);
 
+    public RevisionRaiser Revisions { get; } = new(core, machine, time, context);
+
     public GrowthGate Growth { get; } = new(machine, inherited, context);
 
     public LinkedReadCheck LinkedReads { get; } = new(machine, context.Configuration.SliceWork, context.Queue);
@@ -97,7 +99,7 @@ internal sealed class Proposals(
     {
         LackedMemory = false;
         LoseIfTermEnded();
-        if (!time.EnsureLeaderTime() || !outages.TryReport(isHalted: Halt is not null))
+        if (!time.EnsureLeaderTime() || !outages.TryReport(isHalted: Halt is not null) || !Revisions.TryRaise())
             return false;
         LackedMemory = !Growth.TryAdmit(command, out var growth, out var isRefused);
         if (LackedMemory || (CommandEnvelope.Kind(command).HasMemoryCeiling() && !_ceiling.TryUpdate(isRefused, time.Now, context.Now)))

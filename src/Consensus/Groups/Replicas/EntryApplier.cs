@@ -368,6 +368,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         }
 
         context.Checkpoints.OnApplied(Math.Max(entry.Payload.Length, touched), entry.Kind == EntryKind.Command ? Machine.Accesses : 0, duration);
+        replica.Proposals.Revisions.OnApplied(entry);
         if (replica.Proposals.OnApplied(entry.Index, entry.Term, result.Span) is { } proposedAt
             && context.Instruments is { CommitDuration.Enabled: true } instruments)
             ListenerQueue.Record(instruments.CommitDuration, (context.Now - proposedAt) / 1e9, _groupTag);

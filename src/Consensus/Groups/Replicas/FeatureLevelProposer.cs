@@ -30,7 +30,7 @@ internal sealed class FeatureLevelProposer(Replica replica, IShardHost host) : I
             return;
         using var command = new PooledBuffer();
         var level = host.FeatureLevel;
-        SetFeatureLevelCommand.Encode(command, level, beginsAtDate: level >= SetFeatureLevelCommand.DatedLevel && replica.Proposals.IsNewDataGroup);
+        SetFeatureLevelCommand.Encode(command, level, beginsAtDate: level == SetFeatureLevelCommand.DatedLevel && replica.Proposals.IsNewDataGroup);
         _isUnderWay = replica.Proposals.TryPropose(command.Span, this, default);
         _notBefore = now + RetryAfter;
     }

@@ -372,6 +372,8 @@ internal sealed class Replica : IReplicaAccess
             Time.FollowWallClocks();
             if (Halt is null)
                 _outages.ReportIfEnded();
+            if (Halt is null && Proposals.Revisions.IsDue && _outages.TryReport(isHalted: false))
+                Proposals.Revisions.TryRaise();
         }
 
         if (!IsBusy)

@@ -9,7 +9,7 @@ namespace RaftKv.Consensus.Tenants;
 
 /// <summary>Reads a tenant's record from the catalogue for its router, once for all waiting callers. Under the router's lock.</summary>
 /// <remarks>
-/// Invariant: the routes never go back to an earlier record (TenantRouterTests).
+/// Invariant: the routes never go back to an earlier record (TenantRouterTests), unless the catalogue itself has (GrowingTokenTests).
 /// Invariant: a caller is told that the tenant does not exist only by a read that began after its call (TenantRouterTests).
 /// </remarks>
 internal sealed class RecordLookup(TenantRouter router, RouterWork work, PartitionQueues queues, TenantRouters node)
@@ -117,9 +117,9 @@ internal sealed class RecordLookup(TenantRouter router, RouterWork work, Partiti
     {
         var now = work.Executor.Now;
         var lastTicket = router.LastTicket;
-        var revision = _revision;
+        var (revision, isDoubted) = (_revision, IsInDoubt || queues.Table.Map is null);
         var needed = _refreshes.Select(r => r.Deadline).Append(queues.Unrouted?.LastDeadline ?? now).Max();
-        var read = new RouterRead(ended => work.Change(() => OnRead(ended, lastTicket, revision)))
+        var read = new RouterRead(ended => work.Change(() => OnRead(ended, lastTicket, revision, isDoubted)))
         {
             Kind = OperationKind.Read,
             Route = PartitionRoute.Catalogue,
@@ -132,10 +132,13 @@ internal sealed class RecordLookup(TenantRouter router, RouterWork work, Partiti
         work.Add(() => read.Dispatch(work.Executor));
     }
 
-    /// <summary>The arguments are the ticket of the last caller, and the revision of the record, when the read began.</summary>
-    private void OnRead(RouterRead read, long lastTicket, ulong revision)
+    /// <summary>The arguments are the ticket of the last caller, the revision of the record, and the doubt about it when the read began.</summary>
+    private void OnRead(RouterRead read, long lastTicket, ulong revision, bool isDoubted)
     {
         _isReading = false;
+        // A client can outlive a cluster whose directories are put back. The catalogue then counts its revisions a second time.
+        if (read.Answer == ResultStatus.Ok && revision == _revision && (isDoubted || new CommandResult(read.Result.Span).Revision < revision))
+            _revision = 0;
         switch (read.Answer)
         {
             case ResultStatus.Ok when Offer(read) is { } problem:

@@ -10,7 +10,7 @@ internal readonly record struct HandshakeResult(NodeIdentity Self, NodeIdentity 
     public IntroductionExtensions Extensions { get; init; } = IntroductionExtensions.None;
 
     /// <summary>The feature level of a final peer's cluster, or the highest one at which a provisional peer would found it.</summary>
-    public int FoundingLevel => Other.IsFinal ? Extensions.ClusterLevel : Extensions.IsUpgradeManual ? 0 : Extensions.Level;
+    public int FoundingLevel => Other.IsFinal ? Extensions.ClusterLevel : Extensions.Level;
 
     /// <summary>
     /// True if frames can pass. Otherwise the connection only shows that two nodes agree, and is replaced when the

@@ -38,7 +38,9 @@ public sealed class ChangeHistory : IDisposable
     // The history of a partition that the current entry receives.
     private (uint Partition, ulong Since, byte[] Entries, long TimeShift)? _received;
     private ulong _loadedAt;
-    private (ulong Index, ulong Offset) _firstOffset;
+
+    // Index of the latest raise of revisions. Earlier indexes have had other offsets.
+    private ulong _raisedAt;
 
     internal ChangeHistory(PartitionTable partitions, HistoryBudget budget) => (_partitions, _budget) = (partitions, budget);
 
@@ -57,12 +59,15 @@ public sealed class ChangeHistory : IDisposable
     /// <summary>Notes that a watch reads this history.</summary>
     internal void OnWatched() => _budget.IsWatched = true;
 
-    /// <summary>Notes the entry that gives partition 0 its first revision offset, before the partition has had a key.</summary>
-    internal void OnFirstOffset(ulong index, ulong offset) => _firstOffset = (index, offset);
+    /// <summary>Notes that an entry has given a partition a new revision offset. Its history goes on.</summary>
+    internal void OnRaised(ulong index, Partition before, ulong offset)
+    {
+        _raisedAt = index;
+        HistoryOf(before).Skip(index + before.Offset, index - 1 + offset);
+    }
 
-    /// <summary>Returns the revision from which a watch continues. A watch that has begun before the first offset has missed no change.</summary>
-    internal ulong ResumeFrom(uint partition, ulong revision) =>
-        partition == 0 && revision != 0 && revision < _firstOffset.Index ? revision + _firstOffset.Offset : revision;
+    /// <summary>True if a raise has skipped a revision. A watch can have it only from a life of the group that was lost.</summary>
+    internal bool WasSkipped(uint partition, ulong revision) => _histories.TryGetValue(partition, out var history) && history.WasSkipped(revision);
 
     /// <summary>Revision at which the known changes of a partition start.</summary>
     internal ulong SinceOf(Partition partition) =>
@@ -88,7 +93,7 @@ public sealed class ChangeHistory : IDisposable
         foreach (var (number, hasNewSettings) in _recent.After(index))
         {
             if (_partitions.FindServed(number) is { } partition
-                && (hasNewSettings || _histories[number].MayHaveChanged(index + partition.Offset, filter, ref maxBytes)))
+                && (hasNewSettings || index < _raisedAt || _histories[number].MayHaveChanged(index + partition.Offset, filter, ref maxBytes)))
                 changed.Add(number);
         }
 
@@ -105,7 +110,8 @@ public sealed class ChangeHistory : IDisposable
             if (changed != number)
                 continue;
             var filter = new ChangeFilter([], isWhole: false) { From = from, End = end };
-            return hasNewSettings || _histories[number].MayHaveChanged(index + _partitions.FindServed(number)!.Offset, filter, ref bytesLeft);
+            return hasNewSettings || index < _raisedAt
+                || _histories[number].MayHaveChanged(index + _partitions.FindServed(number)!.Offset, filter, ref bytesLeft);
         }
 
         return false;
@@ -193,6 +199,10 @@ public sealed class ChangeHistory : IDisposable
         _recent.Clear();
     }
 
+    private PartitionHistory HistoryOf(Partition partition) => _histories.TryGetValue(partition.Number, out var history)
+        ? history
+        : _histories[partition.Number] = new PartitionHistory(_budget, SinceOf(partition));
+
     private void StartRun(uint partition)
     {
         if (_runs.Count == 0 || _runs[^1].Partition != partition)
@@ -220,9 +230,7 @@ public sealed class ChangeHistory : IDisposable
         if (_partitions.FindAny(number) is not { Transfer.Phase: not PartitionPhase.Importing } partition)
             return;
         var revision = index + partition.Offset;
-        if (!_histories.TryGetValue(number, out var history))
-            history = _histories[number] = new PartitionHistory(_budget, SinceOf(partition));
-        history.Append(revision, changes);
+        HistoryOf(partition).Append(revision, changes);
         _recent.Add(number, index);
         if (Listener is not { } listener)
             return;
@@ -237,9 +245,7 @@ public sealed class ChangeHistory : IDisposable
         {
             if (_partitions.FindAny(number) is not { } partition)
                 continue;
-            if (!_histories.TryGetValue(number, out var history))
-                history = _histories[number] = new PartitionHistory(_budget, SinceOf(partition));
-            history.RestartAfter(index + partition.Offset);
+            HistoryOf(partition).RestartAfter(index + partition.Offset);
             _recent.Add(number, index);
             Listener?.OnChanged(number, index, index + partition.Offset, []);
         }

@@ -25,6 +25,7 @@ internal sealed class PartitionHistory
 
     // A dropped chunk, reused without its memory, so that constant writes do not allocate.
     private Chunk? _spare;
+    private (ulong First, ulong End)[] _skipped = [];
 
     public PartitionHistory(HistoryBudget budget, ulong since)
     {
@@ -55,6 +56,20 @@ internal sealed class PartitionHistory
         ChangedEntries.Write(chunk.Bytes, revision, changes);
         ProcessorCache.PrefetchAfter(chunk.Bytes.Span[^size..]);
         chunk.Last = revision;
+    }
+
+    /// <summary>Notes that the partition has never had the revisions from the first one until before the end.</summary>
+    public void Skip(ulong first, ulong end) => _skipped = [.. _skipped.Where(s => s.End > Since), (first, end)];
+
+    public bool WasSkipped(ulong revision)
+    {
+        foreach (var (first, end) in _skipped)
+        {
+            if (first <= revision && revision < end)
+                return true;
+        }
+
+        return false;
     }
 
     /// <summary>Drops all changes and starts again after a revision.</summary>

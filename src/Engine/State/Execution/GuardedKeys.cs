@@ -41,9 +41,10 @@ internal sealed class GuardedKeys(IGroupState state, RecordWriter records)
         _cleared = null;
     }
 
-    public void SelectPartition(uint partition) =>
-        (_partition, Current) = (partition,
-            _partitions.Count == 0 ? PartitionGuards.None : _partitions.GetValueOrDefault(partition, PartitionGuards.None));
+    public void SelectPartition(uint partition) => (_partition, Current) = (partition, Of(partition));
+
+    public PartitionGuards Of(uint partition) =>
+        _partitions.Count == 0 ? PartitionGuards.None : _partitions.GetValueOrDefault(partition, PartitionGuards.None);
 
     /// <summary>Allows all changes until the next <see cref="SelectPartition"/>, for a query that forgets them.</summary>
     public void IgnoreAll() => Current = PartitionGuards.None;
@@ -128,13 +129,12 @@ internal sealed class GuardedKeys(IGroupState state, RecordWriter records)
         guards.Write(value);
         if (value.Length > PartitionGuards.MaxBytes)
             return false;
-        var space = new Space(_partition, Keyspace.Guards);
-        if (guards.IsEmpty)
-            records.Remove(space, [], revision);
-        else
-            records.Write(space, [], new RecordHeader(revision, 0), value.Span);
+        Write(_partition, guards, revision);
         return true;
     }
+
+    /// <summary>Writes <see cref="PartitionGuards.FirstValidToken"/>. The caller loads the guards afterwards.</summary>
+    public void EndTokensBelow(uint partition, ulong token, ulong revision) => Write(partition, Of(partition).WithFirstValidToken(token), revision);
 
     public void Load()
     {
@@ -151,8 +151,18 @@ internal sealed class GuardedKeys(IGroupState state, RecordWriter records)
         if (!state.Read(new Space(partition, Keyspace.Guards), [], value, out _))
             return;
         Invariant.That(PartitionGuards.TryRead(value.Span, out var guards), $"the guards of partition {partition} are damaged");
-        if (!guards.IsEmpty)
-            _partitions.Add(partition, guards);
+        _partitions.Add(partition, guards);
+    }
+
+    private void Write(uint partition, PartitionGuards guards, ulong revision)
+    {
+        using var value = new PooledBuffer();
+        guards.WriteStored(value);
+        var space = new Space(partition, Keyspace.Guards);
+        if (value.Length == 0)
+            records.Remove(space, [], revision);
+        else
+            records.Write(space, [], new RecordHeader(revision, 0), value.Span);
     }
 
     private bool IsShown(LockGuard guard)

@@ -224,6 +224,30 @@ internal sealed class LockRecords(CommandContext context, IGroupState state) : I
         return value.EndedLeases.Count > 0;
     }
 
+    /// <summary>Ends all claims in a stopped group. The locks are due at once, so the first expiry removes them with their leased keys.</summary>
+    public void EndAll()
+    {
+        var locks = new List<(Space Space, byte[] Name)>();
+        using var cursor = new ExpiryCursor();
+        for (cursor.Reset(); state.TryMoveToNextExpiry(RecordHeader.FirstLeaseMark - 1, cursor); cursor.MovePastRecord())
+        {
+            if (IsLock(cursor.Space, cursor.Key.Span))
+                locks.Add((cursor.Space, cursor.Key.Span.ToArray()));
+        }
+
+        foreach (var (space, name) in locks)
+        {
+            ForgetWaits(space, name);
+            _value.Clear();
+            state.Read(space, name, _value, out var header);
+            var value = LockValue.Read(_value.Span);
+            value.EndedLeases.AddRange(value.Holders.Select(claim => LeaseMark.Of(name, claim.Token)));
+            value.Holders.Clear();
+            value.Waiters.Clear();
+            Rewrite(space, name, header with { ExpireAt = 1 }, value);
+        }
+    }
+
     /// <summary>Lengthens the claims of a lock by a time in which no owner could renew them: <see cref="LockValue.Extend"/>.</summary>
     public void Extend(Space space, ReadOnlySpan<byte> name, long by)
     {

@@ -51,15 +51,45 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
     public void BeginRevisionsAtDate()
     {
         // After a recovery, the log index of an empty group contains the date already.
-        var own = Partition.Own with { Offset = Math.Max(Partition.RevisionAt(context.Time), context.Index) - context.Index };
+        var own = Partition.Own with { Offset = Math.Max(RevisionClock.MicrosecondsOf(context.Time), context.Index) - context.Index };
         Write(own);
         // New partitions begin above the dropped ones, which this record describes.
         WriteRecord(own, []);
-        context.Records.History.OnFirstOffset(context.Index, own.Offset);
+        context.Records.History.OnRaised(context.Index, Partition.Own, own.Offset);
+    }
+
+    /// <summary>Gives all partitions of the group revisions above this one, from the next entry on.</summary>
+    public void RaiseAll(ulong revision)
+    {
+        if (partitions.LeastOffset is null)
+        {
+            // The distance of a token stops telling whether it precedes a restore.
+            foreach (var partition in partitions.All.Values.OrderBy(p => p.Number))
+            {
+                if (FirstValidTokenOf(partition) is > 0 and var token && state.Count(new Space(partition.Number, Keyspace.User)) > 0)
+                    context.Guards.EndTokensBelow(partition.Number, token, context.Index + partition.Offset);
+            }
+        }
+
+        context.Scratch.Clear();
+        context.Scratch.WriteUInt64(Math.Max(partitions.LeastOffset ?? 0, Math.Max(revision, context.Index) - context.Index));
+        context.Records.Write(Keyspace.System, PartitionTable.LeastOffsetKey, new RecordHeader(context.Index, 0), context.Scratch.Span);
+    }
+
+    /// <summary>
+    /// Returns the revision below which deliveries precede a restore or a recovery. Until a group raises its revisions, these events are its only
+    /// jumps, and no handler lasts for half as many entries as they skip. Part of the format.
+    /// </summary>
+    public ulong FirstValidTokenOf(Partition partition)
+    {
+        const ulong Distance = RevisionClock.EarlierJump / 2;
+        var byDistance = partitions.LeastOffset is null ? Math.Max(context.Index + partition.Offset + 1, Distance) - Distance : 0;
+        return Math.Max(byDistance, context.Guards.Of(partition.Number).FirstValidToken);
     }
 
     public void Write(Partition partition)
     {
+        partition = partitions.Raise(partition);
         if (partition.IsServed && !context.Partition.IsServed && context.Level >= CommandEnvelope.TenureLevel)
             partition = partition.WithNextTenure();
         context.SelectPartition(partition);

@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 
@@ -5,7 +6,8 @@ namespace RaftKv.Engine.State.Locks;
 
 /// <summary>
 /// The guards of one partition, searchable by guarded key. Immutable. Stored as the only record, with an empty key, of
-/// <see cref="Store.Keyspace.Guards"/>: prefix and lock (length, bytes each), ordered by prefix.
+/// <see cref="Store.Keyspace.Guards"/>: prefix and lock (length, bytes each), ordered by prefix. From feature level 6 on,
+/// <see cref="FirstValidToken"/> can follow (length, 8 bytes).
 /// </summary>
 /// <remarks>Invariant: prefixes are unique (<c>GuardTests</c>).</remarks>
 public sealed class PartitionGuards
@@ -34,6 +36,9 @@ public sealed class PartitionGuards
     public static PartitionGuards None { get; } = new([]);
 
     public bool IsEmpty => _guards.Length == 0;
+
+    /// <summary>Deliveries with a lower token precede a restore or a recovery of the partition, which has ended them.</summary>
+    internal ulong FirstValidToken { get; private init; }
 
     /// <summary>All guards, ordered by prefix.</summary>
     public IReadOnlyList<LockGuard> All => _guards;
@@ -80,9 +85,22 @@ public sealed class PartitionGuards
     {
         var key = prefix.ToArray();
         var others = _guards.Where(g => !g.Prefix.AsSpan().SequenceEqual(key));
-        return Of(name is null ? others : others.Append(new LockGuard(key, name)));
+        return Of(name is null ? others : others.Append(new LockGuard(key, name))).WithFirstValidToken(FirstValidToken);
     }
 
+    internal PartitionGuards WithFirstValidToken(ulong token) => token == FirstValidToken ? this : new(_guards) { FirstValidToken = token };
+
+    /// <summary>Writes the form in which a group stores and sends the guards.</summary>
+    internal void WriteStored(PooledBuffer into)
+    {
+        Write(into);
+        Span<byte> token = stackalloc byte[sizeof(ulong)];
+        BinaryPrimitives.WriteUInt64LittleEndian(token, FirstValidToken);
+        if (FirstValidToken != 0)
+            into.WriteBytes(token);
+    }
+
+    /// <summary>Writes the guards alone, for clients and backups.</summary>
     public void Write(PooledBuffer into)
     {
         foreach (var guard in _guards)
@@ -95,15 +113,20 @@ public sealed class PartitionGuards
     public static bool TryRead(ReadOnlySpan<byte> bytes, out PartitionGuards guards)
     {
         var found = new List<LockGuard>();
+        var token = 0UL;
         guards = None;
         for (var reader = new ByteReader(bytes); !reader.AtEnd;)
         {
-            if (!reader.TryReadBytes(out var prefix) || !reader.TryReadBytes(out var name))
+            if (!reader.TryReadBytes(out var prefix))
+                return false;
+            if (reader.AtEnd && prefix.Length == sizeof(ulong) && (token = BinaryPrimitives.ReadUInt64LittleEndian(prefix)) != 0)
+                break;
+            if (!reader.TryReadBytes(out var name))
                 return false;
             found.Add(new LockGuard(prefix.ToArray(), name.ToArray()));
         }
 
-        guards = found.Count == 0 ? None : Of(found);
+        guards = (found.Count == 0 ? None : Of(found)).WithFirstValidToken(token);
         return guards._guards.Length == found.Count;
     }
 

@@ -148,6 +148,7 @@ public static class CommandTable
         ConfirmResultsCommand.Definition,
         SetMemoryCeilingCommand.Definition,
         SetWallLeadCommand.Definition,
+        RaiseRevisionsCommand.Definition,
         SkipEntryCommand.Definition,
         CompareStatesCommand.Definition,
         SetFeatureLevelCommand.Definition,

@@ -32,12 +32,6 @@ public sealed record Partition(uint Number, ulong Offset, PartitionQuota Quota, 
     internal static Partition Own { get; } = new(0, 0, default);
 
     /// <summary>
-    /// Returns a date as a revision: microseconds since the Unix epoch, which pass faster than any group applies entries. A wrong date cannot use
-    /// up the 60 bits of revisions.
-    /// </summary>
-    public static ulong RevisionAt(long unixMilliseconds) => (ulong)Math.Clamp(unixMilliseconds, 0, 1L << 47) * 1_000;
-
-    /// <summary>
     /// Returns the key of a partition's record. In partition 0, the record with an empty key describes dropped partitions.
     /// </summary>
     internal static ReadOnlySpan<byte> KeyOf(uint number) => number == 0 ? "own"u8 : default;

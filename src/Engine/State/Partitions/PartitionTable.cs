@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 
 namespace RaftKv.Engine.State.Partitions;
@@ -29,6 +30,15 @@ internal sealed class PartitionTable
     // Greatest revision offset of all dropped partitions.
     private ulong _droppedOffset;
 
+    /// <summary>Key of the group's own record that has <see cref="LeastOffset"/> (8 bytes).</summary>
+    public static ReadOnlySpan<byte> LeastOffsetKey => "least-offset"u8;
+
+    /// <summary>
+    /// Revision offset of all partitions whose records have a lower one; null if the group has never raised its revisions. For the applying
+    /// thread only.
+    /// </summary>
+    public ulong? LeastOffset { get; private set; }
+
     /// <summary>True if the group has only partition 0, as it was at the start. For the applying thread only.</summary>
     public bool IsInitial => _own == Partition.Own && _droppedOffset == 0 && _partitions.IsEmpty;
 
@@ -45,7 +55,10 @@ internal sealed class PartitionTable
     /// Returns default settings for an unknown partition. It may have been dropped here, so its revisions continue above those of all
     /// dropped partitions. For the applying thread only.
     /// </summary>
-    public Partition DefaultsFor(uint number) => new(number, _droppedOffset, default);
+    public Partition DefaultsFor(uint number) => Raise(new(number, _droppedOffset, default));
+
+    /// <summary>Returns the partition with at least <see cref="LeastOffset"/>.</summary>
+    public Partition Raise(Partition partition) => partition.Offset < LeastOffset ? partition with { Offset = LeastOffset.Value } : partition;
 
     /// <summary>Greatest revision offset of all partitions, including dropped ones. For the applying thread only.</summary>
     public ulong MaxOffset => Math.Max(_droppedOffset, All.Values.Max(p => p.Offset));
@@ -63,15 +76,16 @@ internal sealed class PartitionTable
 
     public void Load(IGroupState state)
     {
+        LeastOffset = ReadLeastOffset(state);
         var loaded = new ConcurrentDictionary<uint, Partition>();
         foreach (var number in state.Partitions)
         {
             if (number != 0 && Read(state, number) is { } partition)
-                loaded[number] = partition;
+                loaded[number] = Raise(partition);
         }
 
         _partitions = loaded;
-        _own = Read(state, 0) ?? Partition.Own;
+        _own = Raise(Read(state, 0) ?? Partition.Own);
         _exporting = loaded.Values.Count(IsExported);
         _paused = loaded.Values.Count(p => p.IsPaused);
         _droppedOffset = ReadDroppedOffset(state);
@@ -81,7 +95,7 @@ internal sealed class PartitionTable
     {
         if (number == 0)
         {
-            _own = Read(state, 0) ?? Partition.Own;
+            _own = Raise(Read(state, 0) ?? Partition.Own);
             _droppedOffset = ReadDroppedOffset(state);
             return;
         }
@@ -89,7 +103,7 @@ internal sealed class PartitionTable
         Count(FindAny(number), -1);
         if (Read(state, number) is { } partition)
         {
-            _partitions[number] = partition;
+            _partitions[number] = Raise(partition);
         }
         else
         {
@@ -114,6 +128,8 @@ internal sealed class PartitionTable
 
         if (_droppedOffset > 0)
             Write(new Partition(0, 0, default), []);
+        if (LeastOffset > 0)
+            state.Write(Keyspace.System, LeastOffsetKey, new RecordHeader(revision, 0), new byte[sizeof(ulong)]);
         Load(state);
 
         void Write(Partition partition, ReadOnlySpan<byte> key)
@@ -131,6 +147,12 @@ internal sealed class PartitionTable
     }
 
     private static bool IsExported(Partition? partition) => partition is { Transfer.Phase: PartitionPhase.Exporting };
+
+    private static ulong? ReadLeastOffset(IGroupState state)
+    {
+        using var value = new PooledBuffer();
+        return state.Read(Keyspace.System, LeastOffsetKey, value, out _) && new ByteReader(value.Span).TryReadUInt64(out var offset) ? offset : null;
+    }
 
     private static ulong ReadDroppedOffset(IGroupState state) => Read(state, 0, [])?.Offset ?? 0;
 

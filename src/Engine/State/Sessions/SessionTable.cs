@@ -65,6 +65,8 @@ internal sealed class SessionTable(Func<int> level) : IDisposable
         }
     }
 
+    public bool Contains(ulong number) => _sessions.ContainsKey(number);
+
     /// <summary>Opens a session. If there are too many, evicts the longest idle one of the owner with the most. The nodes are one owner.</summary>
     public void Open(ulong number, ulong index, long time)
     {

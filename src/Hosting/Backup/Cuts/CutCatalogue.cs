@@ -73,8 +73,7 @@ internal sealed class CutCatalogue(IReadOnlyList<GroupAtCut> groups, Func<uint, 
         IEnumerable<CutTenant> tenants = [first, .. known.Where(t => TenantDatabase.HasOwner(t.Key, owner => known.GetValueOrDefault(owner)?.Id))
             .Select(t => loaded.Find(t.Key, t.Value))];
         loaded.Tenants = [.. tenants.Select(t => t with { Tokens = [.. tokens[(t.Name, t.Record?.Id ?? 0)]] })];
-        var lost = Partition.RevisionAt(cut.Time.ToUnixTimeMilliseconds()) + ReadNumber(CatalogueKeys.RevisionLead)
-            + TenantPartitions.MarginAfterLoss;
+        var lost = RevisionClock.At(cut.Time.ToUnixTimeMilliseconds());
         loaded.HighestRevision = loaded.Tenants.SelectMany(t => t.Partitions).Select(p => p.LostGroup == 0 ? p.Revision : lost)
             .Append(ReadNumber(CatalogueKeys.LastRevision)).Max();
         return loaded;

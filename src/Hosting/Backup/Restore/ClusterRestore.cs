@@ -27,12 +27,6 @@ namespace RaftKv.Hosting.Backup;
 /// <remarks>It does not write like a client: that would change revisions and expiry times, meet quotas, and show half of a tenant.</remarks>
 internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts tenants, TimeSpan timeout)
 {
-    /// <summary>Distance between the last revision of this cluster and the first one of the new tenants. Other tenants grow meanwhile.</summary>
-    private const ulong RevisionMargin = 1 << 20;
-
-    /// <summary>More revisions than a replaced tenant gives while the backup is loaded.</summary>
-    private const ulong LoadMargin = 1UL << 34;
-
     /// <summary>Number of partitions that are created, compared or activated at a time.</summary>
     private const int PartitionsAtATime = 16;
 
@@ -49,9 +43,6 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
 
     /// <summary>The budget from which the restore borrows its buffers; null for none.</summary>
     public MemoryBudget? Memory { get; init; }
-
-    /// <summary>Wall clock, which gives the lowest revision of the restored tenants.</summary>
-    public TimeProvider Clock { get; init; } = ClientClock.Of(executor);
 
     /// <summary>Time for which a group may be without a leader before the restore fails.</summary>
     public TimeSpan Patience { get; init; } = TimeSpan.FromSeconds(60);
@@ -96,20 +87,15 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         var isCommitted = default(bool?);
         try
         {
-            // With its revision from the backup, a replaced key would pass for unchanged, although a client has read a later value.
-            var revision = restore.Note.Replaced is null ? 0
-                : await FindLastRevisionAsync(reporter, renewal.Token).ConfigureAwait(false) + LoadMargin;
+            var revisions = new RestoreRevisions(tenants, restore);
             loads.AddRange(restore.Tenants.Select(target => new TenantLoad(
                 plan.FirstOrDefault(p => (p.Target.Tenant, p.Target.Database) == (target.Tenant, target.Database)).Source
                     ?? new BackupTenant { Name = target.Name, Partitions = [] },
                 target,
                 buffers,
-                route => new PartitionImport(requests, route, restore.Order, backup.Header.Time.ToUnixTimeMilliseconds())
-                {
-                    Revision = target.Replaced is null ? null : revision,
-                })));
-            await LoadAsync(backup, loads, options, reporter, renewal.Token).ConfigureAwait(false);
-            var last = await ActivateAsync(loads, backup, options, reporter, renewal.Token).ConfigureAwait(false);
+                route => new PartitionImport(requests, route, restore.Order, backup.Header.Time.ToUnixTimeMilliseconds()))));
+            await LoadAsync(backup, loads, revisions, options, reporter, renewal.Token).ConfigureAwait(false);
+            var last = await ActivateAsync(loads, backup, revisions, options, reporter, renewal.Token).ConfigureAwait(false);
             // A renewal would delay the commit.
             await renewal.StopAsync().ConfigureAwait(false);
             isCommitting = true;
@@ -220,11 +206,17 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
     }
 
     private async Task LoadAsync(
-        BackupReader backup, List<TenantLoad> loads, RestoreOptions options, RestoreReporter reporter, CancellationToken cancellationToken)
+        BackupReader backup, List<TenantLoad> loads, RestoreRevisions revisions, RestoreOptions options, RestoreReporter reporter,
+        CancellationToken cancellationToken)
     {
         var began = _clock.GetTimestamp();
         var imports = loads.SelectMany(load => load.Imports).ToList();
         await ForEachAsync(imports, import => import.BeginAsync(cancellationToken)).ConfigureAwait(false);
+        // A group that has just started raises its revisions before its first write.
+        var revision = await RepeatAsync(() => revisions.ChooseForReplacedKeysAsync(cancellationToken), reporter, cancellationToken)
+            .ConfigureAwait(false);
+        foreach (var import in loads.Where(load => load.Target.Replaced is not null).SelectMany(load => load.Imports))
+            import.Revision = revision;
 
         var sources = loads.SelectMany(load => load.Source.Partitions.Select(p => (Load: load, Partition: p))).ToDictionary(s => s.Partition.Number);
         var (latest, partition, read) = (default(TenantLoad), 0U, 0L);
@@ -282,22 +274,12 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
 
     /// <summary>Activates all partitions but the default one. Returns the revision above which the new tenants begin.</summary>
     private async Task<ulong> ActivateAsync(
-        List<TenantLoad> loads, BackupReader backup, RestoreOptions options, RestoreReporter reporter, CancellationToken cancellationToken)
+        List<TenantLoad> loads, BackupReader backup, RestoreRevisions revisions, RestoreOptions options, RestoreReporter reporter,
+        CancellationToken cancellationToken)
     {
-        var last = await FindLastRevisionAsync(reporter, cancellationToken).ConfigureAwait(false);
-        var own = await RepeatAsync(() => TenantOrigins.ReadClusterAsync(tenants.Catalogue, cancellationToken), reporter, cancellationToken)
+        var saved = backup.Header.FindHighestRevision(backup.Tenants);
+        var last = await RepeatAsync(() => revisions.ChooseForNewWritesAsync(saved, cancellationToken), reporter, cancellationToken)
             .ConfigureAwait(false);
-        // A jump of the lost cluster began at the highest revision of all its tenants. In the backup's own cluster that revision gets a smaller
-        // margin, because each restore of a single tenant would otherwise add a jump to that of the previous one.
-        var saved = Math.Max(
-            loads.SelectMany(load => load.Source.Partitions).Max(p => p.Revision) + TenantPartitions.MarginAfterLoss,
-            backup.Header.FindHighestRevision(backup.Tenants) + (backup.Header.Cluster == own ? LoadMargin : TenantPartitions.MarginAfterLoss));
-        // The lost cluster can itself have been restored or recovered since the backup, which has added the same margin. The backup's age
-        // and the date put this restore above that one.
-        var now = Clock.GetUtcNow().ToUnixTimeMilliseconds();
-        var aged = saved + Partition.RevisionAt(now - backup.Header.Time.ToUnixTimeMilliseconds());
-        last = Math.Max(last + RevisionMargin, Math.Max(aged, Partition.RevisionAt(now) + TenantPartitions.MarginAfterLoss));
-        last = Math.Max(last, loads.SelectMany(load => load.Imports).Max(import => import.Revision) ?? 0);
         if (backup.Header.Needs >= FeatureLevel.Of(CommandKind.RestoreDates))
         {
             await ForEachAsync(
@@ -310,11 +292,12 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         await ForEachAsync(
             parts, part => part.import.ActivateAsync(last, part.load.QuotaOf(part.i), part.load.Guards[part.i], cancellationToken))
             .ConfigureAwait(false);
-        return last;
+        return await RepeatAsync(() => revisions.AreReplacedKeysNewestAsync(cancellationToken), reporter, cancellationToken).ConfigureAwait(false)
+            ? last
+            : throw new RestoreException(
+                "A tenant that is replaced has overtaken the revisions of its restored keys, because its group has restarted or is very busy. "
+                + "Nothing was restored. Repeat the restore.");
     }
-
-    private Task<ulong> FindLastRevisionAsync(RestoreReporter reporter, CancellationToken cancellationToken) =>
-        RepeatAsync(() => tenants.Partitions.FindLastRevisionAsync(cancellationToken), reporter, cancellationToken);
 
     /// <summary>Returns the command that activates the default tenant; null if it is not restored.</summary>
     private static byte[]? EncodeDefault(List<TenantLoad> loads, BegunRestore restore, ulong lastRevision)

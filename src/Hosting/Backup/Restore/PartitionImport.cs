@@ -41,7 +41,7 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
     public PartitionRoute Route => route;
 
     /// <summary>Revision that all records get; null to keep those of the backup.</summary>
-    public ulong? Revision { get; init; }
+    public ulong? Revision { get; set; }
 
     /// <summary>Number of user keys.</summary>
     public long Keys { get; private set; }

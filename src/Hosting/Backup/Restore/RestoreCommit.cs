@@ -61,7 +61,6 @@ internal sealed class RestoreCommit(Catalogue catalogue, TenantPartitions partit
             }
 
             update.Put(note.Key, note.Write()).RetryIfOutcomeIsUnknown();
-            await partitions.RecordJumpAsync(update, lastRevision, catalogue.Executor.FeatureLevel, cancellationToken).ConfigureAwait(false);
             if (restore.Ancestor is { } ancestor)
                 update.Put((byte[])[.. CatalogueKeys.AncestorPrefix, .. Encoding.UTF8.GetBytes(ancestor)], "");
             // Only a copy under another name has no origin.

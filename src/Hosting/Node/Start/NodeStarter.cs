@@ -267,7 +267,7 @@ internal static class NodeStarter
             })
             {
                 RandomNumber = start,
-                OfferedLevel = versions.IsUpgradeManual || environment.FoundsAtFirstLevel ? 0 : versions.Level,
+                OfferedLevel = options.FoundsAtFirstLevel ? 0 : versions.Level,
             };
             var starts = directory.BeginStart(start);
             foreach (var store in stores.OfType<FasterStateStore>())
@@ -277,6 +277,7 @@ internal static class NodeStarter
                 environment.Adjust(Configuration(options, memory, directory, environment.RandomNumber()) with
                 {
                     Memory = new NodeMemory(CreateBudget(options, memory, files, directory, stores, NodeLog.Create(loggers))),
+                    RevisionFloor = (ulong)options.RevisionFloor,
                     CustomCommands = options.Commands.ToCode(NodeLog.Create(loggers)),
                 }),
                 directory.Members,

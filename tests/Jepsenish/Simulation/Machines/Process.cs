@@ -70,6 +70,7 @@ internal sealed class Process : IProcess
                 ClusterName = cluster.Name,
                 MasterKey = masterKey,
                 AllowUnencrypted = true,
+                FoundsAtFirstLevel = options.UpgradedAt > 0,
                 Groups = options.Groups,
                 Shards = options.ChangesShards && machine.Starts > 1 ? random.Pick([1, 2, 3]) : options.Shards,
                 ElectionTimeout = TimeSpan.FromMicroseconds(options.ElectionTimeout / SimulatedTime.Microsecond),
@@ -80,7 +81,6 @@ internal sealed class Process : IProcess
             {
                 Files = _disk,
                 Locks = _disk,
-                FoundsAtFirstLevel = options.UpgradedAt > 0,
                 Clock = clock,
                 RandomNumber = () => random.Next() | 1,
                 OpenStore = (path, _) => OpenStore(path),

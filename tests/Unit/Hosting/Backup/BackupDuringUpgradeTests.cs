@@ -70,7 +70,7 @@ public sealed class BackupDuringUpgradeTests
 
     private static async Task<MemoryCluster> StartAsync(int level)
     {
-        var cluster = await MemoryCluster.StartAsync(1, o => (o.Groups, o.ManualUpgrade) = (1, true));
+        var cluster = await MemoryCluster.StartAsync(1, o => (o.Groups, o.KeepsFirstLevel) = (1, true));
         var runtime = cluster.Nodes[0].Node.Runtime;
         runtime.SetFeatureLevel(level);
         await Wait.UntilAsync(() => runtime.Views.All(v => v.FeatureLevel == level));

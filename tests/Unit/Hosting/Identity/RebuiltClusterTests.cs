@@ -80,7 +80,7 @@ public sealed class RebuiltClusterTests
     {
         await using var site = await Installation.StartAsync("default");
         var position = (await site.Tenant.WatchAsync().FirstAsync()).Position;
-        await using var next = await MemoryCluster.StartAsync(1, o => o.ManualUpgrade = true);
+        await using var next = await MemoryCluster.StartAsync(1, o => o.KeepsFirstLevel = true);
         await next.Tenant.PutAsync("k", "");
         await ReadChangeAsync((await Assert.ThrowsAsync<HistoryCompactedException>(() => ReadChangeAsync(position))).FirstAvailable);
 
@@ -91,7 +91,6 @@ public sealed class RebuiltClusterTests
     public async Task A_second_recovery_from_one_backup_begins_above_the_first()
     {
         await using var site = await Installation.StartAsync("shop");
-        // After a restore, the revisions of a backup are ahead of the date.
         await site.UndergoAsync(Reuse.Rollback);
         await site.BackUpAsync();
         await site.UndergoAsync(Reuse.Recovery);
@@ -103,7 +102,7 @@ public sealed class RebuiltClusterTests
     [Fact]
     public async Task No_founder_holds_writes_back_if_another_one_upgrades_manually()
     {
-        await using var cluster = new TestCluster(2, o => o.ManualUpgrade = o.NodeName == "n2");
+        await using var cluster = new TestCluster(2, o => (o.FoundsAtFirstLevel, o.ManualUpgrade) = (true, o.NodeName == "n2"));
         await cluster.StartUnsettledAsync();
         Assert.True((await cluster[0].DefaultTenant.PutAsync("k", "")).Written);
         Assert.All(cluster.Nodes, node => Assert.Equal(FeatureLevel.First, node!.Running.Open.Directory.Level));

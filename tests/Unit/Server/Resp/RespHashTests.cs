@@ -238,7 +238,7 @@ public sealed class RespHashTests : IDisposable
     [InlineData(true, "-ERR collections need feature level 3")]
     public async Task A_missing_level_is_a_lasting_error_only_if_an_operator_has_to_raise_it(bool isManual, string error)
     {
-        await using var cluster = new TestCluster(3, options => options.ManualUpgrade = isManual);
+        await using var cluster = new TestCluster(3, options => options.KeepsFirstLevel = isManual);
         var node = await cluster.StartAsync(0);
         var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, NullLogger.Instance)
         {
@@ -258,7 +258,7 @@ public sealed class RespHashTests : IDisposable
         ":0\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n$3\r\nint\r\n$3\r\nint\r\n+OK\r\n:1\r\n")]
     public async Task A_level_that_is_only_recorded_delays_only_writes_with_hashes(string commands, int timeout, string expected)
     {
-        await using var cluster = new TestCluster(1, static options => options.ManualUpgrade = true);
+        await using var cluster = new TestCluster(1, static options => options.KeepsFirstLevel = true);
         await ExpectAtRecordedLevelAsync(await cluster.StartAsync(0), commands, timeout, expected);
     }
 
@@ -266,7 +266,7 @@ public sealed class RespHashTests : IDisposable
     public async Task A_level_that_is_only_recorded_delays_reads_that_may_become_transactions()
     {
         const string Refusal = "-CLUSTERDOWN collections need feature level 3";
-        await using var cluster = new TestCluster(1, static options => options.ManualUpgrade = true);
+        await using var cluster = new TestCluster(1, static options => options.KeepsFirstLevel = true);
         var node = await cluster.StartAsync(0);
         await node.Tenants.CreateAsync("shop", new() { Partitions = 4 });
         var token = await node.Tenants.CreateTokenAsync("shop");
@@ -278,7 +278,7 @@ public sealed class RespHashTests : IDisposable
     [Fact]
     public async Task A_hash_is_moved_by_a_node_that_has_only_recorded_the_level_of_its_groups()
     {
-        await using var cluster = new TestCluster(1, static options => options.ManualUpgrade = true);
+        await using var cluster = new TestCluster(1, static options => options.KeepsFirstLevel = true);
         var node = await cluster.StartAsync(0);
         node.Runtime.SetFeatureLevel(3);
         await Wait.UntilAsync(() => node.Runtime.Views.All(v => v.FeatureLevel == 3));

@@ -38,6 +38,9 @@ public static class OpenSessionCommand
     {
         if (context.Level >= SetFeatureLevelCommand.DatedLevel)
             context.SelectPartition(own);
+        // An owned session has only the low half of the revision, so a raise can meet the number of a session that is in use.
+        while (context.Level >= RevisionClock.Level && sessions.Contains(OwnedSession.NumberOf(PrefixOf(body), context.Revision)))
+            context.SelectPartition(own with { Offset = context.Partition.Offset + 1 });
         sessions.Open(OwnedSession.NumberOf(PrefixOf(body), context.Revision), context.Index, context.Time);
         context.Reply.Write(ResultStatus.Ok);
     }

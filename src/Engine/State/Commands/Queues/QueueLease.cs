@@ -1,4 +1,5 @@
 using System.IO.Hashing;
+using RaftKv.Engine.State.Execution;
 
 namespace RaftKv.Engine.State.Commands.Queues;
 
@@ -16,13 +17,11 @@ public static class QueueLease
     public static long SpreadOf(long requested, ReadOnlySpan<byte> number, uint attempts) =>
         attempts < 2 || requested is <= 0 or > uint.MaxValue ? 0 : (long)(XxHash3.HashToUInt64(number, attempts) % (ulong)requested);
 
-    /// <summary>
-    /// True if a delivery is older than a restore or a recovery. These raise revisions by at least 2^40, and no handler lasts for half as many
-    /// entries. From feature level 5 on, a move raises them at most to its new group's log index. Part of the format.
-    /// </summary>
-    internal static bool PrecedesRestore(ulong token, ulong revision) => token != 0 && token < revision && revision - token >= 1UL << 39;
+    /// <summary>True if a delivery is older than a restore or a recovery.</summary>
+    internal static bool PrecedesRestore(ulong token, CommandContext context) =>
+        token != 0 && token < context.PartitionWriter.FirstValidTokenOf(context.Partition);
 
     /// <summary>Takes back a delivery that precedes a restore, because the writes of its worker were rolled back.</summary>
-    internal static MessageState AfterRestore(in MessageState state, ulong revision) =>
-        PrecedesRestore(state.Token, revision) ? state with { Token = 0, Attempts = Math.Max(state.Attempts, 1) - 1 } : state;
+    internal static MessageState AfterRestore(in MessageState state, CommandContext context) =>
+        PrecedesRestore(state.Token, context) ? state with { Token = 0, Attempts = Math.Max(state.Attempts, 1) - 1 } : state;
 }

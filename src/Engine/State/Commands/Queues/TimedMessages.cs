@@ -24,7 +24,7 @@ internal readonly struct TimedMessages(CommandContext context, QueueStorage stor
             return null;
         var state = MessageState.Read(
             entry.Length > TimeSize ? entry.AsSpan(TimeSize) : storage.OldMessages?.Get(QueueKeys.StateName(number), MessageState.Ceiling));
-        return QueueLease.AfterRestore(state, context.Revision) with { AddedAt = state.AddedAt + Main.Shift };
+        return QueueLease.AfterRestore(state, context) with { AddedAt = state.AddedAt + Main.Shift };
     }
 
     /// <summary>Returns the length of a value; -1 if there is none.</summary>

@@ -197,7 +197,7 @@ internal sealed class WorkQueue : IDisposable
     {
         var found = QueueNames.FindSequence(number, Head.FirstRevision);
         sequence = found ?? 0;
-        return found is null || QueueLease.PrecedesRestore(token, _context.Revision) ? null : Log.FindLease(sequence, token);
+        return found is null || QueueLease.PrecedesRestore(token, _context) ? null : Log.FindLease(sequence, token);
     }
 
     /// <summary>Returns the room that <see cref="Complete"/> would free; null for an invalid delivery. Do not save the queue afterwards.</summary>
@@ -236,7 +236,7 @@ internal sealed class WorkQueue : IDisposable
         if ((lease is null && sequence < Head.Cursor) || !Log.TryRead(sequence, out var message))
             return null;
         due = lease?.End ?? Math.Min(message.AddedAt, Now);
-        return QueueLease.AfterRestore(message.StateOf(lease?.Token ?? 0, Elements.Shift), _context.Revision);
+        return QueueLease.AfterRestore(message.StateOf(lease?.Token ?? 0, Elements.Shift), _context);
     }
 
     /// <summary>Makes a message that exists a timed one.</summary>

@@ -37,6 +37,8 @@ public static class ActivateCommand
         var reader = new ByteReader(released);
         if (PartitionQuota.TryRead(ref reader, out var carried))
             CommandEnvelope.RequireLevel(into.WritableSpan[envelope..], carried.Level);
+        if (reader.TryReadBytes(out var guards) && PartitionGuards.TryRead(guards, out var guarded) && guarded.FirstValidToken != 0)
+            CommandEnvelope.RequireLevel(into.WritableSpan[envelope..], RevisionClock.Level);
         into.WriteUInt32(from);
         into.WriteUInt64(number);
         into.WriteUInt64(lastRevision);
@@ -64,6 +66,7 @@ public static class ActivateCommand
             || !reader.TryReadBytes(out var history) || !TryReadHistory(history, out var since, out var entries)
             || !PartitionQuota.TryRead(ref reader, out var quota) || quota.Level > context.Level
             || !reader.TryReadBytes(out var guards) || !PartitionGuards.TryRead(guards, out var guarded)
+            || (guarded.FirstValidToken != 0 && context.Level < RevisionClock.Level)
             || !RecordTransfer.IsReadable(reader.Rest, context.Level))
             return false;
         var transfer = context.Partition.Transfer;
@@ -108,6 +111,8 @@ public static class ActivateCommand
         context.Garbage.Schedule(context.PartitionNumber);
         if (hasParcels)
             QueueParcel.DeliverStored(context);
+        if (context.Level >= RevisionClock.Level && from == BeginImportCommand.Backup)
+            guarded = guarded.WithFirstValidToken(context.Revision);
         context.Guards.TryWrite(guarded, context.Revision);
         return context.Reply.Write(ResultStatus.Ok);
     }

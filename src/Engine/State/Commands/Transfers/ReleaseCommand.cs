@@ -63,7 +63,7 @@ public static class ReleaseCommand
         context.Reply.Write(ResultStatus.Ok);
         partition.Quota.Write(context.Reply.Buffer);
         context.Scratch.Clear();
-        context.Guards.Current.Write(context.Scratch);
+        context.Guards.Current.WriteStored(context.Scratch);
         context.Reply.Buffer.WriteBytes(context.Scratch.Span);
         context.PartitionWriter.Read(keys, tellsRemoved: true, context.Reply.Buffer);
         if (!isReleased)

@@ -83,9 +83,9 @@ public static class WatchCommand
             return true;
         var (history, current) = (context.Records.History, context.Revision);
         history.OnWatched();
-        from = history.ResumeFrom(context.PartitionNumber, from);
+        var since = history.WasSkipped(context.PartitionNumber, from) ? current : history.SinceOf(context.Partition);
         // A revision above the latest one comes from before the partition was restored.
-        if (from != 0 && (history.SinceOf(context.Partition) is var since && from < since || from > current))
+        if (from != 0 && (from < since || from > current))
         {
             Sometimes.Reached(Sometimes.WatchCompacted);
             context.Reply.Write(ResultStatus.Compacted);

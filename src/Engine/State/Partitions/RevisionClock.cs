@@ -1,0 +1,31 @@
+namespace RaftKv.Engine.State.Partitions;
+
+/// <summary>
+/// Turns a date into the revision at which a new life of a cluster, group or tenant begins. See docs/inside/identity.md.
+/// </summary>
+/// <remarks>
+/// Invariant: no revision is above that of the present date, because revisions jump only to it, and no group applies an entry each
+/// microsecond. So a new life begins above all earlier ones without knowing them (<c>GrowingTokenTests</c>).
+/// </remarks>
+public static class RevisionClock
+{
+    /// <summary>First feature level at which groups raise their revisions by this clock.</summary>
+    public const int Level = 6;
+
+    /// <summary>Highest revision of a jump, which the year 2210 reaches. It leaves room to count below 2^53, where doubles are exact.</summary>
+    public const long Highest = 8_700_000_000_000_000;
+
+    /// <summary>Below <see cref="Level"/>, a restore adds this to the revisions, and queues recognize it by that distance.</summary>
+    public const ulong EarlierJump = 1UL << 40;
+
+    private const ulong Lead = 1024 * EarlierJump;
+
+    /// <summary>Returns the revision of a date: its microseconds, and a lead over the clusters of earlier feature levels.</summary>
+    public static ulong At(long unixMilliseconds) => Math.Min(MicrosecondsOf(unixMilliseconds) + Lead, Highest);
+
+    /// <summary>Returns the first revision of a new life. The known revision decides only if a clock is or was wrong.</summary>
+    public static ulong Above(ulong known, long unixMilliseconds) => Math.Max(At(unixMilliseconds), known + 1);
+
+    /// <summary>Returns the microseconds since the Unix epoch. A wrong date cannot use up the 60 bits of revisions.</summary>
+    public static ulong MicrosecondsOf(long unixMilliseconds) => (ulong)Math.Clamp(unixMilliseconds, 0, 1L << 47) * 1_000;
+}

@@ -1,0 +1,60 @@
+using RaftKv.Engine.State.Partitions;
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Tenants;
+
+namespace RaftKv.Hosting.Backup;
+
+/// <summary>Chooses the revisions of one restore by the <see cref="RevisionClock"/>. The calls follow each other.</summary>
+internal sealed class RestoreRevisions(TenantParts tenants, BegunRestore restore)
+{
+    /// <summary>Entries that the groups of replaced tenants can at least take during the load. The clock passes them in half a second.</summary>
+    private const ulong Room = 500_000;
+
+    /// <summary>The room in a cluster whose revisions are so far ahead of its clocks that waiting would not help.</summary>
+    private const ulong RoomWithoutClock = 1UL << 34;
+
+    private static readonly TimeSpan LongestWait = TimeSpan.FromSeconds(10);
+
+    private ulong _ofReplacedKeys;
+
+    private long Date => WallTime.Of(tenants.Catalogue.Executor);
+
+    private bool HasClockLevel => tenants.Catalogue.Executor.FeatureLevel >= RevisionClock.Level;
+
+    /// <summary>
+    /// Returns the revision for all keys of replaced tenants. With its revision from the backup, a key would pass for unchanged, although a
+    /// client has read a later value.
+    /// </summary>
+    public async Task<ulong> ChooseForReplacedKeysAsync(CancellationToken cancellationToken)
+    {
+        if (restore.Note.Replaced is null)
+            return 0;
+        var known = await FindLastReplacedAsync(cancellationToken).ConfigureAwait(false);
+        var revision = Math.Max(Above(known), known + Room);
+        var ahead = TimeSpan.FromMicroseconds((long)revision - (long)RevisionClock.At(Date));
+        if (ahead > LongestWait)
+            revision += RoomWithoutClock;
+        else if (ahead > TimeSpan.Zero)
+            await tenants.Catalogue.Clock.DelayAsync(ahead, cancellationToken).ConfigureAwait(false);
+        return _ofReplacedKeys = revision;
+    }
+
+    /// <summary>Returns the revision above which the restored tenants continue.</summary>
+    public async Task<ulong> ChooseForNewWritesAsync(ulong highestOfBackup, CancellationToken cancellationToken)
+    {
+        var known = await tenants.Partitions.FindLastRevisionAsync(cancellationToken).ConfigureAwait(false);
+        return Math.Max(Above(Math.Max(known, highestOfBackup)), _ofReplacedKeys);
+    }
+
+    /// <summary>Returns false if a replaced tenant has reached the revision of its restored keys, or may reach it before the switch.</summary>
+    public async Task<bool> AreReplacedKeysNewestAsync(CancellationToken cancellationToken) =>
+        restore.Note.Replaced is null || await FindLastReplacedAsync(cancellationToken).ConfigureAwait(false) + (Room / 5) < _ofReplacedKeys;
+
+    /// <summary>Groups of an earlier level need a distance to end deliveries. The lead of the clock has room for it.</summary>
+    private ulong Above(ulong known) => Math.Min(
+        RevisionClock.Above(known, Date),
+        HasClockLevel ? ulong.MaxValue : Math.Max(known, RevisionClock.MicrosecondsOf(Date)) + RevisionClock.EarlierJump);
+
+    private Task<ulong> FindLastReplacedAsync(CancellationToken cancellationToken) => tenants.Partitions.FindLastRevisionAsync(
+        restore.Tenants.SelectMany(tenant => tenant.Replaced?.Partitions ?? []).Select(partition => partition.Route), cancellationToken);
+}

@@ -1,0 +1,16 @@
+using RaftKv.Hosting;
+
+namespace RaftKv.Tests.Unit;
+
+internal static class FirstLevel
+{
+    extension(RaftKvOptions options)
+    {
+        /// <summary>Founds the cluster without a feature level, and keeps it so until the test upgrades it.</summary>
+        public bool KeepsFirstLevel
+        {
+            get => options.ManualUpgrade && options.FoundsAtFirstLevel;
+            set => options.ManualUpgrade = options.FoundsAtFirstLevel = value;
+        }
+    }
+}
