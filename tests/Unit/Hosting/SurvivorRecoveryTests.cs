@@ -76,7 +76,7 @@ public sealed class SurvivorRecoveryTests
 
         var survivor = await cluster.StartAsync(0);
         await survivor.DefaultTenant.PutAsync("k", "new");
-        var bound = await survivor.Tenants.Parts.Partitions.FindLastLostRevisionAsync(default);
+        var bound = survivor.Tenants.Parts.Partitions.LastLostRevision;
         Assert.InRange((await survivor.DefaultTenant.GetAsync("k"))!.Value.Revision, 0UL, bound);
     }
 

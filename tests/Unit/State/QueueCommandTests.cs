@@ -313,17 +313,23 @@ public sealed class QueueCommandTests : IDisposable
     [Theory]
     [InlineData(5, false)]
     [InlineData(5, true)]
+    [InlineData(5, false, false)]
+    [InlineData(5, true, false)]
     [InlineData(6, false)]
     [InlineData(6, true)]
-    public void Only_a_recovery_ends_a_delivery_and_no_raise_or_move_changes_that(int level, bool recovers)
+    public void Only_a_recovery_ends_a_delivery_and_no_raise_or_move_changes_that(int level, bool recovers, bool raises = true)
     {
         _group.Run(Add("a"));
         using var group = MoveTo(_group, 0, level);
         var taken = QueueTakeCommand.ReadResult(group.Run(Take(1))).Messages[0];
         if (recovers)
             group.Machine.SkipTo(level < RevisionClock.Level ? RevisionClock.EarlierJump : 100);
-        group.Run(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
-        group.Run(into => RaiseRevisionsCommand.Encode(into, RevisionClock.At(0)));
+        if (raises)
+        {
+            group.Run(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+            group.Run(into => RaiseRevisionsCommand.Encode(into, RevisionClock.At(0)));
+        }
+
         using var moved = MoveTo(group, 0);
         moved.Run(Settle(Settlement.Complete, Text(taken.Number), taken.State.Token));
         Assert.Equal(recovers ? 1 : 0, moved.CountMessages("q"));

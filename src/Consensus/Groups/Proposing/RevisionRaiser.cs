@@ -1,7 +1,6 @@
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Raft;
-using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
@@ -29,12 +28,19 @@ internal sealed class RevisionRaiser(RaftCore core, StateMachine machine, Replic
     public bool IsDue => _raisedInTerm != core.Term && (!_hasSeenGroupRun || machine.RaisedRevision <= _floor)
         && _isDataGroup && machine.Level >= RevisionClock.Level;
 
-    /// <summary>The date by a majority's wall clocks, or else by this node's. The log time makes up for clocks that were set back.</summary>
-    private long Date => Math.Max(
-        time.Now, context.WallClocks.Reference is not LogClock.Unknown and var wall ? LogClock.TimeFrom(wall, context.Now) : context.WallClocks.Own);
+    /// <summary>
+    /// The date by the wall clocks of a majority. While some are unknown, the log time makes up for one that is behind. This node's own clock
+    /// counts only if nothing else tells the length of the stop.
+    /// </summary>
+    private long Date => context.WallClocks switch
+    {
+        { AreAllKnown: true } clocks => LogClock.TimeFrom(clocks.Reference, context.Now),
+        { Reference: LogClock.Unknown } clocks when !clocks.Memory.StartOffsetOf(machine.State.Group).IsCertain => Math.Max(time.Now, clocks.Own),
+        var clocks => Math.Max(time.Now, LogClock.TimeFrom(clocks.Reference, context.Now)),
+    };
 
     public void OnApplied(in LogEntry entry) => _hasSeenGroupRun = _hasSeenGroupRun
-        || (entry.Term == core.Term && core.Leader != 0 && entry is { Kind: EntryKind.Command, Payload.Length: >= CommandEnvelope.Size }
+        || (entry.Term == core.Term && core.LeaderId != 0 && entry is { Kind: EntryKind.Command, Payload.Length: >= CommandEnvelope.Size }
             && CommandEnvelope.Kind(entry.Payload.Span) != CommandKind.NoteOutage);
 
     /// <summary>Proposes a raise if one is due. Returns false if no other command may be proposed now.</summary>

@@ -77,9 +77,11 @@ public sealed class ChangeHistory : IDisposable
     internal ulong Read(uint partition, ulong from, ulong current, in ChangeFilter filter, uint maxBytes, PooledBuffer into) =>
         _histories.TryGetValue(partition, out var history) ? history.Read(from, current, filter, maxBytes, into) : current;
 
-    /// <summary>See <see cref="PartitionHistory.ReadNewest"/>.</summary>
+    /// <summary>See <see cref="PartitionHistory.ReadNewest"/>. The next group would not know the skipped revisions, so it begins after them.</summary>
     internal ulong ReadNewest(Partition partition, uint maxBytes, PooledBuffer into) =>
-        _histories.TryGetValue(partition.Number, out var history) ? history.ReadNewest(maxBytes, into) : _loadedAt + partition.Offset;
+        _histories.TryGetValue(partition.Number, out var history)
+            ? Math.Max(history.ReadNewest(maxBytes, into), history.SkippedUntil)
+            : _loadedAt + partition.Offset;
 
     /// <summary>
     /// Returns the served partitions that may have a change after a log index that passes the filter. New settings count, because a move or a

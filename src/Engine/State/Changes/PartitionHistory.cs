@@ -61,6 +61,9 @@ internal sealed class PartitionHistory
     /// <summary>Notes that the partition has never had the revisions from the first one until before the end.</summary>
     public void Skip(ulong first, ulong end) => _skipped = [.. _skipped.Where(s => s.End > Since), (first, end)];
 
+    /// <summary>Revision from which none was skipped.</summary>
+    public ulong SkippedUntil => _skipped is [.., var last] ? last.End : 0;
+
     public bool WasSkipped(ulong revision)
     {
         foreach (var (first, end) in _skipped)

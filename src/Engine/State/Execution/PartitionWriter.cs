@@ -76,16 +76,10 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
         context.Records.Write(Keyspace.System, PartitionTable.LeastOffsetKey, new RecordHeader(context.Index, 0), context.Scratch.Span);
     }
 
-    /// <summary>
-    /// Returns the revision below which deliveries precede a restore or a recovery. Until a group raises its revisions, these events are its only
-    /// jumps, and no handler lasts for half as many entries as they skip. Part of the format.
-    /// </summary>
-    public ulong FirstValidTokenOf(Partition partition)
-    {
-        const ulong Distance = RevisionClock.EarlierJump / 2;
-        var byDistance = partitions.LeastOffset is null ? Math.Max(context.Index + partition.Offset + 1, Distance) - Distance : 0;
-        return Math.Max(byDistance, context.Guards.Of(partition.Number).FirstValidToken);
-    }
+    /// <summary>Returns the revision below which deliveries precede a restore or a recovery.</summary>
+    public ulong FirstValidTokenOf(Partition partition) => Math.Max(
+        partitions.LeastOffset is null ? RevisionClock.FirstValidTokenByDistance(context.Index + partition.Offset) : 1,
+        context.Guards.Of(partition.Number).FirstValidToken);
 
     public void Write(Partition partition)
     {

@@ -26,6 +26,12 @@ public static class RevisionClock
     /// <summary>Returns the first revision of a new life. The known revision decides only if a clock is or was wrong.</summary>
     public static ulong Above(ulong known, long unixMilliseconds) => Math.Max(At(unixMilliseconds), known + 1);
 
+    /// <summary>
+    /// Returns the lowest valid token at a revision of a group that has never raised its revisions. Restores and recoveries are its only jumps,
+    /// and no handler lasts for half as many entries as they skip. Part of the format.
+    /// </summary>
+    public static ulong FirstValidTokenByDistance(ulong revision) => Math.Max(revision + 1, EarlierJump / 2) - (EarlierJump / 2);
+
     /// <summary>Returns the microseconds since the Unix epoch. A wrong date cannot use up the 60 bits of revisions.</summary>
     public static ulong MicrosecondsOf(long unixMilliseconds) => (ulong)Math.Clamp(unixMilliseconds, 0, 1L << 47) * 1_000;
 }

@@ -280,6 +280,12 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         var saved = backup.Header.FindHighestRevision(backup.Tenants);
         var last = await RepeatAsync(() => revisions.ChooseForNewWritesAsync(saved, cancellationToken), reporter, cancellationToken)
             .ConfigureAwait(false);
+        if (loads.Exists(load => load.Imports.Any(import => import.HasQueues) && !revisions.EndsDeliveries(load.Source, last)))
+        {
+            await RequireLevelAsync(RevisionClock.Level, "Queues of a recently restored or recovered cluster need", reporter, cancellationToken)
+                .ConfigureAwait(false);
+        }
+
         if (backup.Header.Needs >= FeatureLevel.Of(CommandKind.RestoreDates))
         {
             await ForEachAsync(

@@ -50,10 +50,16 @@ internal sealed class RestoreRevisions(TenantParts tenants, BegunRestore restore
     public async Task<bool> AreReplacedKeysNewestAsync(CancellationToken cancellationToken) =>
         restore.Note.Replaced is null || await FindLastReplacedAsync(cancellationToken).ConfigureAwait(false) + (Room / 5) < _ofReplacedKeys;
 
-    /// <summary>Groups of an earlier level need a distance to end deliveries. The lead of the clock has room for it.</summary>
+    /// <summary>True if the groups will end the deliveries in the backup of a tenant that continues at this revision.</summary>
+    public bool EndsDeliveries(BackupTenant source, ulong revision) =>
+        HasClockLevel || source.Partitions.All(partition => partition.Revision < RevisionClock.FirstValidTokenByDistance(revision));
+
+    /// <summary>Groups of an earlier level need a distance to end deliveries. A cluster that goes on leaves room for its next restores.</summary>
     private ulong Above(ulong known) => Math.Min(
         RevisionClock.Above(known, Date),
-        HasClockLevel ? ulong.MaxValue : Math.Max(known, RevisionClock.MicrosecondsOf(Date)) + RevisionClock.EarlierJump);
+        HasClockLevel || restore is { Ancestor: not null, Note.Replaced: null }
+            ? ulong.MaxValue
+            : Math.Max(known, RevisionClock.MicrosecondsOf(Date)) + RevisionClock.EarlierJump);
 
     private Task<ulong> FindLastReplacedAsync(CancellationToken cancellationToken) => tenants.Partitions.FindLastRevisionAsync(
         restore.Tenants.SelectMany(tenant => tenant.Replaced?.Partitions ?? []).Select(partition => partition.Route), cancellationToken);

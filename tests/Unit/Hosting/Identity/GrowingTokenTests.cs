@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Engine;
 using RaftKv.Engine.State.Partitions;
 using RaftKv.Hosting;
@@ -5,6 +6,7 @@ using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Remote;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Watches;
 using RaftKv.Testing;
 using RaftKv.Testing.Machines;
@@ -42,7 +44,7 @@ public sealed class GrowingTokenTests
                 _ => site.Node.RestoreAsync(new MemoryStream(backup), new() { Replace = step == "rollback" }),
             });
             var token = await site.GrantAsync();
-            await Wait.PauseAsync(TimeSpan.FromMilliseconds(200));
+            await ClientClock.Default.DelayAsync(TimeSpan.FromMilliseconds(200), default);
             Assert.InRange(token, last + 1, RevisionClock.At(Ambient.Time.GetUtcNow().ToUnixTimeMilliseconds()));
             last = token;
         }
@@ -55,14 +57,14 @@ public sealed class GrowingTokenTests
         await site.Node.Tenants.CreateAsync("shop");
         await site.Node.Tenants.MoveAsync("shop", 0, 1);
         await site.CopyAsync();
-        await using var running = site.Connect();
+        using var running = site.Connect();
         await running.Tenant.PutAsync("before", "");
         await site.Node.Tenants.MoveAsync("shop", 0, 2);
         await running.Tenants.Open("shop").PutAsync("before", "");
         var position = (await running.Tenant.WatchAsync().FirstAsync()).Position;
 
         await site.PutBackAsync();
-        await using var later = site.Connect();
+        using var later = site.Connect();
         for (var i = 0; i < 50; i++)
             await later.Tenant.PutAsync("other", "");
         foreach (var name in new[] { "default", "shop" })
@@ -81,8 +83,8 @@ public sealed class GrowingTokenTests
     public async Task A_recovery_ends_locks_leases_and_deliveries_and_a_restart_keeps_them(bool recovers)
     {
         await using var site = await Site.StartAsync(3);
-        await using var client = site.Connect();
-        LockToken held = await client.Tenant.AcquireLockAsync("job", "a", Hour);
+        using var client = site.Connect();
+        LockToken held = await client.Tenant.LockAsync("job", new LockOptions { TimeToLive = Hour });
         LockToken lease = await client.Tenant.CreateLeaseAsync(Hour);
         await site.Tenant.PutAsync("leased", "", new WriteOptions { Lease = lease });
         await site.Tenant.Queue("work").EnqueueAsync("message");
@@ -132,11 +134,12 @@ public sealed class GrowingTokenTests
 
         public RaftKvClient Connect() => new(
             new RaftKvClientOptions { Addresses = "memory", Token = TestDialler.AdministratorToken }.CheckAndCopy(),
-            null, this, Consensus.Groups.Clock.MonotonicClock.Current, new());
+            null, this, MonotonicClock.Current, new());
 
         public async Task<ulong> GrantAsync()
         {
-            await using var held = await Tenant.AcquireLockAsync("job", "me", AtOnce);
+            var held = await Tenant.AcquireLockAsync("job", "me", AtOnce);
+            await Tenant.ReleaseLockAsync("job", "me");
             return held.FencingToken;
         }
 
@@ -199,7 +202,7 @@ public sealed class GrowingTokenTests
         private async Task StopAsync()
         {
             await Task.WhenAll(cluster.Nodes.Index().Where(n => n.Item is not null).Select(n => cluster.StopAsync(n.Index)));
-            await Wait.PauseAsync(TimeSpan.FromSeconds(1));
+            await ClientClock.Default.DelayAsync(TimeSpan.FromSeconds(1), default);
         }
 
         private async Task RestartAsync(Action<string> change)

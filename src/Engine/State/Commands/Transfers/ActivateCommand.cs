@@ -113,6 +113,8 @@ public static class ActivateCommand
             QueueParcel.DeliverStored(context);
         if (context.Level >= RevisionClock.Level && from == BeginImportCommand.Backup)
             guarded = guarded.WithFirstValidToken(context.Revision);
+        else if (context.Level >= RevisionClock.Level && guarded.FirstValidToken == 0)
+            guarded = guarded.WithFirstValidToken(RevisionClock.FirstValidTokenByDistance(lastRevision));
         context.Guards.TryWrite(guarded, context.Revision);
         return context.Reply.Write(ResultStatus.Ok);
     }

@@ -63,7 +63,8 @@ public static class ReleaseCommand
         context.Reply.Write(ResultStatus.Ok);
         partition.Quota.Write(context.Reply.Buffer);
         context.Scratch.Clear();
-        context.Guards.Current.WriteStored(context.Scratch);
+        var token = context.Level >= RevisionClock.Level ? context.PartitionWriter.FirstValidTokenOf(partition) : 0;
+        context.Guards.Current.WithFirstValidToken(token).WriteStored(context.Scratch);
         context.Reply.Buffer.WriteBytes(context.Scratch.Span);
         context.PartitionWriter.Read(keys, tellsRemoved: true, context.Reply.Buffer);
         if (!isReleased)
