@@ -15,10 +15,11 @@ internal static class ChangeJson
     /// <summary>Bytes of a value in one piece: a multiple of 3, so that each piece is valid base64.</summary>
     private const int Piece = 12 << 10;
 
-    public static void Write(IBufferWriter<byte> into, ChangeBatch batch) => _ = WriteInPieces(into, batch).Count();
+    public static void Write(IBufferWriter<byte> into, ChangeBatch batch, bool quotesNumbers) =>
+        _ = WriteInPieces(into, batch, quotesNumbers).Count();
 
     /// <summary>Writes a piece in each step, and yields the bytes written so far. The caller may empty the buffer between two steps.</summary>
-    public static IEnumerable<long> WriteInPieces(IBufferWriter<byte> into, ChangeBatch batch)
+    public static IEnumerable<long> WriteInPieces(IBufferWriter<byte> into, ChangeBatch batch, bool quotesNumbers)
     {
         using var json = new Utf8JsonWriter(into);
         var yielded = 0L;
@@ -34,7 +35,7 @@ internal static class ChangeJson
                 json.WritePropertyName(isText ? "value" : "valueBase64");
                 for (var rest = entry.Value; !WritePiece(json, rest.Span, isText); rest = rest[Piece..])
                     yield return Flush();
-                json.WriteNumber("revision"u8, entry.Revision);
+                json.WriteLongNumber("revision", entry.Revision, quotesNumbers);
                 if (entry.ExpiresAt is { } expiresAt)
                     json.WriteString("expiresAt"u8, expiresAt);
             }

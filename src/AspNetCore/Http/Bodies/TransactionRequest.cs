@@ -15,8 +15,13 @@ internal sealed record TransactionRequest(
 /// <param name="Revision">Required revision; 0 if the key must not exist.</param>
 /// <param name="Token">Fencing token with which the lock must be held.</param>
 [JsonUnmappedMemberHandling(JsonUnmappedMemberHandling.Disallow)]
-internal sealed record ConditionRequest(string? Key = null, ulong? Revision = null, string? Value = null, bool? Exists = null, string? Lock = null,
-ulong? Token = null);
+internal sealed record ConditionRequest(
+    string? Key = null,
+    [property: JsonNumberHandling(JsonNumberHandling.AllowReadingFromString)] ulong? Revision = null,
+    string? Value = null,
+    bool? Exists = null,
+    string? Lock = null,
+    [property: JsonNumberHandling(JsonNumberHandling.AllowReadingFromString)] ulong? Token = null);
 
 /// <summary>An operation: exactly one of put, get, delete and increment contains its key.</summary>
 /// <param name="TtlMs">

@@ -89,7 +89,7 @@ internal static class ElementApi
         await using var json = JsonPieces.Begin(context);
         json.WriteStartObject();
         json.WriteString("kind", KeyKinds.NameOf(page.Entry.Kind));
-        json.WriteNumber("revision", page.Entry.Revision);
+        json.WriteLongNumber("revision", page.Entry.Revision, LongNumbers.AreQuoted(context));
         if (page.Entry.ExpiresAt is { } expiresAt)
             json.WriteString("expiresAt", expiresAt);
         json.WriteNumber("count", page.Count);

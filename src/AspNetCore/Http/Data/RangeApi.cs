@@ -145,7 +145,7 @@ internal static class RangeApi
             json.WriteStartObject();
             await JsonPieces.WriteBytesAsync(context, json, "key", "keyBase64", key);
             json.WriteString("kind", KeyKinds.NameOf(entry.Kind));
-            json.WriteNumber("revision", entry.Revision);
+            json.WriteLongNumber("revision", entry.Revision, LongNumbers.AreQuoted(context));
             if (entry.ExpiresAt is { } expiresAt)
                 json.WriteString("expiresAt", expiresAt);
             if (entry.Kind == KeyKind.Value)

@@ -8,6 +8,7 @@ internal static class TransactionResponseWriter
 {
     public static async Task WriteAsync(HttpContext context, TransactionResult result, IReadOnlyList<OperationRequest?> operations, bool isBase64)
     {
+        var isQuoted = LongNumbers.AreQuoted(context);
         await using var json = JsonPieces.Begin(context);
         json.WriteStartObject();
         json.WriteBoolean("succeeded", result.Succeeded);
@@ -20,7 +21,7 @@ internal static class TransactionResponseWriter
         {
             var item = result.Items[i];
             json.WriteStartObject();
-            json.WriteNumber("revision", item.Revision);
+            json.WriteLongNumber("revision", item.Revision, isQuoted);
             if (item.Entry is { } entry)
             {
                 var isText = !isBase64 && Utf8.IsValid(entry.Value.Span);
@@ -31,7 +32,7 @@ internal static class TransactionResponseWriter
             }
 
             if (operations[i]!.Increment is not null)
-                json.WriteNumber("number", item.Number);
+                json.WriteLongNumber("number", item.Number, isQuoted);
             if (operations[i]!.Delete is not null)
                 json.WriteBoolean("deleted", item.Number > 0);
             json.WriteEndObject();

@@ -154,13 +154,13 @@ internal static class WatchApi
                         continue;
                     }
 
-                    Write(text, changes.Current);
+                    Write(context, text, changes.Current);
                     var position = changes.Current.Position;
                     // Changes that are available at once are sent together. A slow client delays the next read here.
                     var next = changes.MoveNextAsync();
                     while (next.IsCompletedSuccessfully && text.WrittenCount < Long && await next && MaxTextLengthOf(changes.Current) <= Long)
                     {
-                        Write(text, changes.Current);
+                        Write(context, text, changes.Current);
                         position = changes.Current.Position;
                         next = changes.MoveNextAsync();
                     }
@@ -206,7 +206,7 @@ internal static class WatchApi
     {
         var text = new ArrayBufferWriter<byte>();
         WritePosition(text, batch.Position);
-        foreach (var _ in ChangeJson.WriteInPieces(text, batch))
+        foreach (var _ in ChangeJson.WriteInPieces(text, batch, LongNumbers.AreQuoted(context)))
             await EventStream.FlushAsync(context, text);
         text.Write("\n\n"u8);
         await EventStream.FlushAsync(context, text);
@@ -240,10 +240,10 @@ internal static class WatchApi
     private static long MaxTextLengthOf(ChangeBatch batch) =>
         batch.Changes.Sum(c => (MaxTextPerByte * (c.Key.Length + (c.Entry?.Value.Length ?? 0L))) + TextBesides);
 
-    private static void Write(ArrayBufferWriter<byte> into, ChangeBatch batch)
+    private static void Write(HttpContext context, ArrayBufferWriter<byte> into, ChangeBatch batch)
     {
         WritePosition(into, batch.Position);
-        ChangeJson.Write(into, batch);
+        ChangeJson.Write(into, batch, LongNumbers.AreQuoted(context));
         into.Write("\n\n"u8);
     }
 

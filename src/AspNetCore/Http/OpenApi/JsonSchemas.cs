@@ -36,7 +36,8 @@ internal sealed class JsonSchemas
             return isNullable ? new JsonObject { ["oneOf"] = new JsonArray(reference, new JsonObject { ["type"] = "null" }) } : reference;
         }
 
-        if (isKnown)
+        // A number that may be sent in quotes is still described as a number, so that generated clients have one type for it.
+        if (isKnown || context.PropertyInfo?.NumberHandling is not null)
             schema = (JsonObject)Of(context.TypeInfo.Type);
         if (schema["type"] is { } described)
         {

@@ -14,6 +14,8 @@ internal static class HttpBody
 
     public static Task WriteAsync(HttpContext context, int status, string type, byte[] body)
     {
+        if (type is Json or Problem.ContentType && body.Length > 0 && LongNumbers.AreQuoted(context))
+            body = LongNumbers.Quote(body);
         ConnectionWait.SetWaitsForClient(context);
         context.Response.StatusCode = status;
         context.Response.ContentType = type;

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
@@ -14,6 +15,9 @@ namespace RaftKv.AspNetCore.Http;
 internal ref struct RequestJson
 {
     private const int MaxWarnings = 8, MaxNameLength = 64;
+
+    private const string AllDigits = "a whole number of 64 bits with all its digits, with or without quotes; "
+        + $"if your client rounds it, ask for it as a text with the header '{LongNumbers.Header}: true'";
 
     private readonly ReadOnlySpan<byte> _json;
     private readonly Action<string> _warn;
@@ -127,6 +131,10 @@ internal ref struct RequestJson
             TypeCode.Object => info.Kind == JsonTypeInfoKind.Enumerable ? "a list" : "an object",
             TypeCode.String => _reader.TokenType == JsonTokenType.String && _reader.GetString() is not null ? null : "a text in quotes",
             TypeCode.Boolean => _reader.TokenType is JsonTokenType.True or JsonTokenType.False ? null : "true or false, without quotes",
+            // Revisions and fencing tokens.
+            TypeCode.UInt64 when _reader.TokenType == JsonTokenType.String =>
+                ulong.TryParse(_reader.GetString(), NumberStyles.None, CultureInfo.InvariantCulture, out _) ? null : AllDigits,
+            TypeCode.UInt64 when _reader.TokenType == JsonTokenType.Number && _reader.ValueSpan.ContainsAny(".eE"u8) => AllDigits,
             _ when _reader.TokenType == JsonTokenType.String => "a whole number, without quotes or a unit",
             _ when _reader.TokenType != JsonTokenType.Number => "a whole number",
             _ when _reader.ValueSpan.ContainsAny(".eE"u8) => "a whole number, without a point or an exponent",

@@ -32,6 +32,23 @@ public sealed class RequestJsonTests
     public void A_wrong_form_is_refused_with_its_cause(string json, string problem) => Assert.Equal($"{problem} (line 1)", RefusalOf(json));
 
     [Fact]
+    public void Revisions_and_tokens_can_be_in_quotes()
+    {
+        var request = Read<TransactionRequest>("""{"conditions":[{"key":"null","revision":"0"},{"lock":"a","token":"18446744073709551615"}]}""");
+        Assert.Equal([new("null", Revision: 0), new(Lock: "a", Token: ulong.MaxValue)], request.Conditions!);
+        Assert.Equal(1798862317472512UL, Read<LeaseRequest>("""{"token":"1798862317472512"}""").Token);
+    }
+
+    [Theory]
+    [InlineData("1.7988623174725e+15")]
+    [InlineData("\"1.7988623174725e+15\"")]
+    [InlineData("\"18446744073709551616\"")]
+    [InlineData("\"-1\"")]
+    [InlineData("\"\"")]
+    public void A_token_without_its_exact_digits_is_refused_with_advice(string token) =>
+        Assert.Matches("token must be .* all its digits.*RaftKv-Quote-Numbers", RefusalOf($$"""{"conditions":[{"lock":"a","token":{{token}}}]}"""));
+
+    [Fact]
     public void Comments_and_trailing_commas_are_accepted()
     {
         var request = Read<TransactionRequest>("\uFEFF// pay\n{\"success\":[{\"increment\":\"null\", /* cents */ \"by\":5,},],}");
