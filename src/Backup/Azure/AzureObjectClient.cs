@@ -13,6 +13,8 @@ internal sealed class AzureObjectClient(BlobServiceClient client) : IObjectClien
     /// <summary>The SDK parses a page as a whole, and its default of 5,000 names takes tens of megabytes.</summary>
     private const int PageSize = 1_000;
 
+    private volatile bool _hasVersions;
+
     private static BlobRequestConditions IfFree => new() { IfNoneMatch = ETag.All };
 
     /// <summary>Makes the store refuse bytes that were damaged on the way. Azure's signature does not cover a request's body.</summary>
@@ -37,8 +39,11 @@ internal sealed class AzureObjectClient(BlobServiceClient client) : IObjectClien
         await response.Content.ReadExactlyAsync(into, cancellationToken).ConfigureAwait(false);
     }
 
-    public Task PutAsync(string bucket, string key, Stream content, CancellationToken cancellationToken) =>
-        BlobOf(bucket, key).UploadAsync(content, new BlobUploadOptions { Conditions = IfFree, TransferValidation = Checksum }, cancellationToken);
+    public async Task PutAsync(string bucket, string key, Stream content, CancellationToken cancellationToken)
+    {
+        var options = new BlobUploadOptions { Conditions = IfFree, TransferValidation = Checksum };
+        _hasVersions = (await BlobOf(bucket, key).UploadAsync(content, options, cancellationToken).ConfigureAwait(false)).Value.VersionId is not null;
+    }
 
     /// <summary>Azure has no id for an upload. Random ids of blocks keep two writers of one name apart.</summary>
     public Task<string> BeginUploadAsync(string bucket, string key, CancellationToken cancellationToken) => Task.FromResult("");
@@ -60,6 +65,9 @@ internal sealed class AzureObjectClient(BlobServiceClient client) : IObjectClien
 
     public Task DeleteAsync(string bucket, string key, CancellationToken cancellationToken) =>
         BlobOf(bucket, key).DeleteAsync(cancellationToken: cancellationToken);
+
+    /// <summary>Versioning is a setting of the whole account.</summary>
+    public bool HasVersions(string bucket) => _hasVersions;
 
     public (int Status, string? Code)? FindRefusal(Exception failure) =>
         failure is RequestFailedException { Status: >= 300 } refusal ? (refusal.Status, refusal.ErrorCode) : null;

@@ -20,6 +20,9 @@ public abstract class BackupStore
     /// <exception cref="IOException">The settings of the store are missing or wrong.</exception>
     internal IObjectClient Client => _client.Value;
 
+    /// <summary>True if a request has succeeded. A later failure without a status is then an outage, and no wrong endpoint.</summary>
+    internal bool HasAnswered { get; set; }
+
     /// <summary>Checks that a location is no URL, or one of the stores.</summary>
     /// <exception cref="ArgumentException">No store has the URL's scheme.</exception>
     internal static void Require(IEnumerable<BackupStore> stores, string? location, string option)

@@ -26,6 +26,9 @@ internal interface IObjectClient
 
     Task DeleteAsync(string bucket, string key, CancellationToken cancellationToken);
 
+    /// <summary>True if an earlier answer has shown that a bucket keeps deleted objects as versions. It sends no request.</summary>
+    bool HasVersions(string bucket) => false;
+
     /// <summary>Returns the HTTP status and the error code in an exception of the SDK; null if the store has not answered.</summary>
     (int Status, string? Code)? FindRefusal(Exception failure);
 }

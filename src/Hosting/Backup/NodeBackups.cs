@@ -42,8 +42,10 @@ internal sealed class NodeBackups(
             throw stopping.IsCancellationRequested ? new UnavailableException(UnavailableCause.Stopping, "This node has stopped.")
                 : new UnavailableException(UnavailableCause.NoLeader, "This node has not started yet.");
         var cluster = await tenants.Catalogue.FindBackupClusterAsync(cancellationToken).ConfigureAwait(false);
+        var id = Registry.Cluster = $"{cluster:x16}";
         return new ClusterBackup(Cuts, cluster, _master, tenants.Catalogue.Clock)
         {
+            ReadSource = token => ReadSourceAsync(id, token),
             OnDelivered = header => BackupStatus.RecordManualAsync(Registry, RecordedPoint.Of(header), stopping),
         };
     }
@@ -120,6 +122,21 @@ internal sealed class NodeBackups(
                 throw new UnavailableException(UnavailableCause.Stopping, "This node stops. The cluster removes what it has restored.");
             }
         });
+
+    private async Task<BackupSource> ReadSourceAsync(string cluster, CancellationToken cancellationToken)
+    {
+        const int MaxAncestors = 4;
+        var ancestors = await tenants.Catalogue.ScanAsync(CatalogueKeys.AncestorPrefix, Catalogue.Text, ReadConsistency.Stale, cancellationToken)
+            .Where(entry => entry.Name != cluster).OrderBy(static entry => entry.Revision).Select(static entry => entry.Name)
+            .TakeLast(MaxAncestors).ToListAsync(cancellationToken).ConfigureAwait(false);
+        var identity = link.Node.Directory.Identity;
+        return new()
+        {
+            Name = identity.ClusterName is "" ? null : identity.ClusterName,
+            Node = link.Node.Runtime.Members.Members.Where(m => m.Number == identity.Number).Select(m => $"{m.Name}={m.Address}").FirstOrDefault(),
+            Ancestors = ancestors is [] ? null : ancestors,
+        };
+    }
 
     private static string NamesOf(IReadOnlyCollection<string> tenants) => tenants.Count == 0 ? "all tenants" : string.Join(", ", tenants);
 

@@ -3,6 +3,9 @@ namespace RaftKv.Hosting.Cluster;
 /// <summary>The backups of a cluster. Every node knows them, also one without an archive.</summary>
 public sealed class BackupDescription
 {
+    /// <summary>The cluster's id in its backups, for <see cref="RaftKvOptions.RestoreFromCluster"/>; null until the first backup begins.</summary>
+    public string? Cluster { get; init; }
+
     /// <summary>Time of the newest backup of all tenants, in an archive or outside; null if the cluster knows of none.</summary>
     public DateTimeOffset? NewestRestorePoint { get; init; }
 
@@ -21,7 +24,7 @@ public sealed class BackupDescription
     /// <summary>Problems of the archive, each in a sentence.</summary>
     public IReadOnlyList<string> Problems { get; init => field = value ?? []; } = [];
 
-    /// <summary>Describes the newest restore point and the nodes of the archive.</summary>
+    /// <summary>Describes the newest restore point, the nodes of the archive, and the id.</summary>
     internal string Summarize() =>
         AgeSeconds switch
         {
@@ -32,7 +35,8 @@ public sealed class BackupDescription
             _ => $"the newest restore point is {AgeSeconds / 86_400} days old",
         }
         + (Writers.Count == 0 ? "" : $"; the archive is written by {string.Join(", ", Writers)}")
-        + (Standbys.Count == 0 ? "" : $"; {string.Join(", ", Standbys)} can take over");
+        + (Standbys.Count == 0 ? "" : $"; {string.Join(", ", Standbys)} can take over")
+        + (Cluster is null ? "" : $"; the cluster's id is {Cluster}");
 
     /// <summary>Returns the problems that are not already shown as those of a node.</summary>
     internal IEnumerable<string> ProblemsBeside(IEnumerable<NodeDescription> nodes) =>

@@ -294,6 +294,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         [
             new LimitsKeeper(_node.Catalogue, _node.Tenants.Databases, _node.Limiters, Runtime),
             _refusedTenants,
+            new BackupIdentityKeeper(_node.Catalogue, _node.Backups.Registry, _loggers.CreateLogger<ArchiveKeeper>()),
             _node.Backups.Registry,
             new GroupKeeper(_node.Groups, Open, _node.Routers, _logger),
             _membership,

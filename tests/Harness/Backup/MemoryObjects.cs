@@ -20,6 +20,9 @@ internal sealed class MemoryObjects : IObjectClient
     /// <summary>Called with the name of the method before each request. It can wait, or throw a <see cref="Refusal"/>.</summary>
     public Func<string, CancellationToken, Task>? BeforeRequest { get; set; }
 
+    /// <summary>Called after each request has taken effect. It can throw, so that the answer is lost.</summary>
+    public Action? AfterRequest { get; set; }
+
     /// <summary>The lengths of the parts that were sent from memory.</summary>
     public ConcurrentQueue<long> PartsFromMemory { get; } = [];
 
@@ -32,6 +35,7 @@ internal sealed class MemoryObjects : IObjectClient
         var files = Objects.Where(o => o.Key.StartsWith(prefix, StringComparison.Ordinal) && o.Key.LastIndexOf('/') < prefix.Length)
             .Where(o => string.CompareOrdinal(o.Key, page) > 0).OrderBy(o => o.Key, StringComparer.Ordinal).Take(PageSize)
             .Select(o => new ListedFile(o.Key, o.Value.Length, $"{RuntimeHelpers.GetHashCode(o.Value)}")).ToList();
+        AfterRequest?.Invoke();
         return (files, files.Count == PageSize ? files[^1].Name : null);
     }
 
@@ -39,12 +43,14 @@ internal sealed class MemoryObjects : IObjectClient
     {
         await AdmitAsync(cancellationToken);
         (Objects.GetValueOrDefault(key) ?? throw Refusal(404, "NoSuchKey")).AsMemory((int)offset, into.Length).CopyTo(into);
+        AfterRequest?.Invoke();
     }
 
     public async Task PutAsync(string bucket, string key, Stream content, CancellationToken cancellationToken)
     {
         await AdmitAsync(cancellationToken);
         Add(key, BytesOf(content));
+        AfterRequest?.Invoke();
     }
 
     public async Task<string> BeginUploadAsync(string bucket, string key, CancellationToken cancellationToken)
@@ -52,6 +58,7 @@ internal sealed class MemoryObjects : IObjectClient
         await AdmitAsync(cancellationToken);
         var id = Guid.NewGuid().ToString();
         Uploads[id] = [];
+        AfterRequest?.Invoke();
         return id;
     }
 
@@ -60,27 +67,35 @@ internal sealed class MemoryObjects : IObjectClient
         await AdmitAsync(cancellationToken);
         if (content is MemoryStream)
             PartsFromMemory.Enqueue(content.Length);
-        Uploads[upload.Id].Add(BytesOf(content));
+        Uploads[upload.Id] = [.. Uploads[upload.Id].Take(upload.Parts.Count), BytesOf(content)];
+        AfterRequest?.Invoke();
         return "receipt";
     }
 
     public async Task CompleteAsync(ObjectUpload upload, CancellationToken cancellationToken)
     {
         await AdmitAsync(cancellationToken);
-        Add(upload.Key, [.. Uploads[upload.Id].SelectMany(part => part)]);
+        var parts = Uploads.GetValueOrDefault(upload.Id) ?? throw Refusal(404, "NoSuchUpload");
+        // The rule of Cloudflare R2.
+        if (parts.SkipLast(1).Any(part => part.Length != parts[0].Length) || parts[^1].Length > parts[0].Length)
+            throw Refusal(400, "InvalidPart");
+        Add(upload.Key, [.. parts.SelectMany(part => part)]);
         Uploads.TryRemove(upload.Id, out _);
+        AfterRequest?.Invoke();
     }
 
     public async Task AbortAsync(ObjectUpload upload, CancellationToken cancellationToken)
     {
         await AdmitAsync(cancellationToken);
         Uploads.TryRemove(upload.Id, out _);
+        AfterRequest?.Invoke();
     }
 
     public async Task DeleteAsync(string bucket, string key, CancellationToken cancellationToken)
     {
         await AdmitAsync(cancellationToken);
         Objects.TryRemove(key, out _);
+        AfterRequest?.Invoke();
     }
 
     public (int Status, string? Code)? FindRefusal(Exception failure) =>

@@ -37,7 +37,7 @@ public sealed partial class LogEventTests
         ("Groups", "info", [10, 31, 42, 58, 72]),
         ("Connections between nodes", "info", [1, 2, 9, 11, 12, 15, 17, 21]), ("Connections between nodes", "debug", [7, 14]),
         ("Clients", "info", [61, 64, 81, 520, 530]), ("Clients", "debug", [22, 24, 63, 521]),
-        ("Node", "info", [361, 362]), ("Archive", "info", [2, 381, 382, 386, 387]), ("Administration", "info", [1]),
+        ("Node", "info", [361, 362]), ("Archive", "info", [2, 381, 382, 386, 387, 388]), ("Administration", "info", [1]),
     ];
 
     private static readonly List<(string Section, LoggerMessageAttribute Event)> Events =

@@ -8,6 +8,7 @@ using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Harness.Backup;
 using RaftKv.Tests.Unit.Hosting.Backup;
 using Xunit;
 using SmallNode = RaftKv.Tests.Unit.Hosting.SmallNode;
@@ -43,7 +44,9 @@ public sealed class ClusterArchiveTests : IDisposable
         await node.BackupAsync(Stream.Null, new BackupOptions { Tenants = ["default"] });
         await cluster.Clock.AdvanceAsync(TimeSpan.FromHours(3));
         Assert.Equal(whole.Time, (await AwaitBackupsAsync(other, b => b.AgeSeconds >= 3 * 3600)).NewestRestorePoint);
-        Assert.Equal("Backups: the newest restore point is 3 h old.", ClusterSummary.Of(other.Describe(), other.DescribeReadiness()).Backups);
+        var id = (await BackupVerification.RunAsync(_home)).RestorePoints[0].Cluster;
+        Assert.Equal($"Backups: the newest restore point is 3 h old; the cluster's id is {id}.",
+            ClusterSummary.Of(other.Describe(), other.DescribeReadiness()).Backups);
         Assert.Equal(HealthStatus.Healthy, await CheckHealthAsync(other));
         Assert.Equal(["raftkv.backup.newest.age"], FindMetrics(other));
     }
@@ -106,6 +109,42 @@ public sealed class ClusterArchiveTests : IDisposable
         Assert.Empty(inherited.Except(bucket.Objects.Keys));
 
         static bool IsFull(string key) => key.Contains("-full-", StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_copy_for_tests_in_the_same_archive_is_reported_and_a_restore_tells_it_from_the_original()
+    {
+        var bucket = new ArchiveBucket();
+        await using var production = await StartAsync(bucket);
+        var node = production.Nodes[0].Node;
+        var original = (await AwaitBackupsAsync(node, b => b.AgeSeconds is not null)).Cluster;
+        await using var staging = await StartAsync(bucket, restoreFrom: ArchiveBucket.Url);
+        var copy = (await AwaitBackupsAsync(staging.Nodes[0].Node, b => b.Problems is [_])).Cluster;
+        Assert.Matches($"{copy} .*node n1=.*restored from {original}", (await AwaitBackupsAsync(node, b => b.Problems is [_])).Problems[0]);
+        Assert.Matches($"{original} .until [^)]*ran beside {copy}., {copy} .until [^)]*probably a copy, because {original} went on",
+            (await Assert.ThrowsAsync<RestoreException>(() => node.RestoreAsync(ArchiveBucket.Url))).Message);
+    }
+
+    [Fact]
+    public async Task The_cluster_keeps_a_backup_and_a_restore_that_wait_a_minute_for_their_store()
+    {
+        var (objects, parts, value) = (new MemoryObjects(), 0, new byte[1 << 20]);
+        objects.BeforeRequest = (request, token) =>
+            request == "PutPartAsync" && ++parts == 1 ? new TaskCompletionSource().Task.WaitAsync(token) : Task.CompletedTask;
+        await using var cluster = await TestCluster.StartAsync(1, o => o.BackupStores.Add(objects.Store));
+        // More than two parts and the pages that are read ahead, so that the cut is needed after the wait.
+        for (var i = 0; i < 20; i++)
+        {
+            new Random(i).NextBytes(value);
+            await cluster.Tenant.PutAsync(new[] { (byte)i }, value);
+        }
+
+        Assert.Equal(20, (await cluster.Nodes[0].Node.BackupAsync("s3://b")).Keys);
+        var (requests, end) = (0, default(DateTimeOffset?));
+        objects.BeforeRequest = (_, _) => ++requests > 5 && Ambient.Time.GetUtcNow() < (end ??= Ambient.Time.GetUtcNow().AddSeconds(59))
+            ? throw MemoryObjects.Refusal(503, "SlowDown") : Task.CompletedTask;
+        await cluster.Nodes[0].Node.RestoreAsync("s3://b", new() { Tenants = ["default"], As = "copy" });
+        Assert.NotNull(end);
     }
 
     private static Task<TestCluster> StartAsync(ArchiveBucket bucket, string? restoreFrom = null) => TestCluster.StartAsync(1, o =>

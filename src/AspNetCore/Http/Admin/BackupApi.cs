@@ -12,8 +12,8 @@ namespace RaftKv.AspNetCore.Http;
 /// </summary>
 internal static class BackupApi
 {
-    /// <summary>Minimum rate of the client. It may write to a slow disk, or ask its user for a password before it reads on.</summary>
-    private static readonly MinDataRate Slowest = new(JsonPieces.Slowest.BytesPerSecond, gracePeriod: TimeSpan.FromMinutes(1));
+    /// <summary>Minimum rate of the client. It may write to a slow disk, wait for an object store, or ask its user for a password.</summary>
+    private static readonly MinDataRate Slowest = new(JsonPieces.Slowest.BytesPerSecond, gracePeriod: TimeSpan.FromMinutes(2));
 
     public static void Map(IEndpointRouteBuilder app, Func<CancellationToken, Task<ClusterBackup>> backups) =>
         app.MapPost("/v1/backup", (HttpContext context) => ApiResponse.WriteAsync(

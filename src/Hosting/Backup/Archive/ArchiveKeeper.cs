@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Microsoft.Extensions.Logging;
+using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting.Settings;
 
@@ -28,6 +29,9 @@ internal sealed partial class ArchiveKeeper(
     /// <summary>Time between two elections while the writer's first file is awaited.</summary>
     private static readonly TimeSpan FirstFileInterval = TimeSpan.FromSeconds(1);
 
+    /// <summary>Time between two checks whether a long round waits for its store.</summary>
+    private static readonly TimeSpan OutageInterval = TimeSpan.FromSeconds(1);
+
     /// <summary>Time between two searches for expired backups, if the time to keep is not shorter. A search lists all files.</summary>
     private static readonly TimeSpan RetentionInterval = TimeSpan.FromHours(1);
 
@@ -38,6 +42,7 @@ internal sealed partial class ArchiveKeeper(
     private readonly ArchiveRetention _retention = new(options, backup, logger);
     private readonly ArchiveElection? _election = registry is null ? null : new(registry, node, options, backup.Master?.Id);
     private BackupDirectory? _directory;
+    private OtherClusters? _others;
     private long? _searchedAt;
     private string? _searchProblem;
     private Chain? _chain;
@@ -49,13 +54,17 @@ internal sealed partial class ArchiveKeeper(
     /// <summary>Time since the newest moment that can be restored. Without one, it counts from the start of the node.</summary>
     public TimeSpan Age => backup.Clock.GetElapsedTime(State.Newest);
 
+    /// <summary>Describes a fault of the archive, and another cluster that writes there; null if there is neither.</summary>
+    public string? Problem => string.Join("; ", new[] { Fault, _others?.Problem }.OfType<string>()) is { Length: > 0 } text ? text : null;
+
     /// <summary>
-    /// Describes an archive whose last attempt has failed because of its directory, whose newest moment is old, or whose expired backups stay;
+    /// Describes an archive whose directory or store fails, whose newest moment is old, or whose expired backups stay;
     /// otherwise null. A group without a leader usually has one before the next attempt.
     /// </summary>
-    public string? Problem => Age is var age && age > BackupStatus.UnusualAgeOf(options.Interval)
+    private string? Fault => Age is var age && age > BackupStatus.UnusualAgeOf(options.Interval)
         ? $"the newest backup in {options.Directory} is {(long)age.TotalMinutes} min old{(State.Problem is { } problem ? $": {problem}" : "")}"
         : State is { IsDirectoryFaulty: true, Problem: { } fault } ? $"the archive in {options.Directory} gets no new backups: {fault}"
+        : _place is BucketPlace { Outage: { } outage } ? $"the archive in {options.Directory} waits for its store: {outage}"
         : _retention.Problem is { } kept ? $"the archive in {options.Directory} grows: older backups are kept, because {kept}"
         : null;
 
@@ -92,7 +101,26 @@ internal sealed partial class ArchiveKeeper(
 
     private static string WriterNameOf(ClusterBackup backup, string node) => $"archive-{backup.Cluster}-{node}";
 
+    /// <summary>Runs a round, and tells all nodes its outcome. They learn of a store's outage while the round still waits for its end.</summary>
     private async Task RunRoundAsync(bool isDue, CancellationToken cancellationToken)
+    {
+        var attempt = AttemptRoundAsync(isDue, cancellationToken);
+        for (var isReported = false; !attempt.IsCompleted && _place is BucketPlace bucket;)
+        {
+            if (isReported == (bucket.Outage is null))
+            {
+                isReported = !isReported;
+                await ReportAsync(cancellationToken).ConfigureAwait(false);
+            }
+
+            await attempt.WaitAsync(OutageInterval, Ambient.Time, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        await attempt.ConfigureAwait(false);
+        await ReportAsync(cancellationToken).ConfigureAwait(false);
+    }
+
+    private async Task AttemptRoundAsync(bool isDue, CancellationToken cancellationToken)
     {
         try
         {
@@ -104,10 +132,13 @@ internal sealed partial class ArchiveKeeper(
                 LogWorksAgain(logger, options.Directory);
                 State = State with { Problem = null, IsDirectoryFaulty = false };
             }
+
+            if (_others is not null)
+                await _others.CheckAsync(cancellationToken).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
         {
-            return;
+            // The node stops.
         }
         catch (Exception e)
         {
@@ -120,8 +151,11 @@ internal sealed partial class ArchiveKeeper(
             if (_searchProblem is not null)
                 (_searchedAt, _searchProblem) = (null, null);
         }
+    }
 
-        if (_election is not null)
+    private async Task ReportAsync(CancellationToken cancellationToken)
+    {
+        if (_election is not null && !cancellationToken.IsCancellationRequested)
             await _election.ReportAsync(Report, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
@@ -143,7 +177,7 @@ internal sealed partial class ArchiveKeeper(
             LogStandsBy(logger, writer.Node, options.Directory);
         if (_election.WriterAge is { } age)
             SetAge(backup.Clock.GetTimestamp(), age);
-        (State, _directory, _searchedAt, _searchProblem, _retention.Problem) = (State with { Bytes = 0 }, null, null, null, null);
+        (State, _directory, _others, _searchedAt, _searchProblem, _retention.Problem) = (State with { Bytes = 0 }, null, null, null, null, null);
         if (_chain is { } chain)
         {
             await using var cut = await backup.OpenAsync(cancellationToken).ConfigureAwait(false);
@@ -207,6 +241,7 @@ internal sealed partial class ArchiveKeeper(
         var name = BackupName.Of(header);
         var length = await _place.CreateAsync(name, stream => writer.WriteAsync(stream, header, backup.Master, cancellationToken), cancellationToken)
             .ConfigureAwait(false);
+        _others?.AddOwn(name);
         cut.KeepKeys(_chain?.Cut.Id ?? 0);
         _chain = chain is null
             ? new(header.Id, new(cut), [name], length, 0) { Newest = RecordedPoint.Of(header), FullTime = backup.Clock.GetElapsedTime(began) }
@@ -227,6 +262,7 @@ internal sealed partial class ArchiveKeeper(
     {
         if (await TryReadDirectoryAsync(cancellationToken).ConfigureAwait(false) is not { } directory)
             return false;
+        (_others ??= new(directory, options, backup, logger)).Compare(directory);
         HashSet<string?> writers = [node, .. _election?.FindPredecessors() ?? []];
         var ofCluster = directory.Moments.Where(m => m.Header.Cluster == backup.Cluster).ToList();
         var own = ofCluster.FindAll(m => writers.Contains(m.Header.Archive));

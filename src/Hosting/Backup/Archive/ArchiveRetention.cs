@@ -21,6 +21,7 @@ internal sealed partial class ArchiveRetention(ArchiveOptions options, ClusterBa
 
     private readonly long _startedAt = backup.Clock.GetTimestamp();
     private HashSet<string> _unreadable = [];
+    private bool _hasLoggedVersions;
 
     /// <summary>Why the last attempt has left expired backups; null if it has not. A new reason is logged.</summary>
     public string? Problem
@@ -70,6 +71,12 @@ internal sealed partial class ArchiveRetention(ArchiveOptions options, ClusterBa
         {
             // New backups are written even if old ones cannot be removed.
             problem = e.Message.TrimEnd('.');
+        }
+
+        if (removed > 0 && !_hasLoggedVersions && directory.Place is BucketPlace { HasVersions: true })
+        {
+            LogVersions(logger, options.Directory);
+            _hasLoggedVersions = true;
         }
 
         Problem = problem;
@@ -166,4 +173,8 @@ internal sealed partial class ArchiveRetention(ArchiveOptions options, ClusterBa
     [LoggerMessage(384, LogLevel.Warning,
         "the archive in {directory} cannot read {count} of its files, and does not remove them. One is {name}: {problem}")]
     private static partial void LogUnreadable(ILogger logger, string directory, int count, string name, string? problem);
+
+    [LoggerMessage(390, LogLevel.Warning,
+        "the store of {directory} keeps removed backups as versions; they stay until a lifecycle rule of the bucket expires noncurrent versions")]
+    private static partial void LogVersions(ILogger logger, string directory);
 }

@@ -17,12 +17,15 @@ internal sealed class BackupRegistry(Catalogue catalogue, NodeLink link, RaftKvO
 
     public BackupsRecord Known => _known ?? new([]);
 
+    /// <inheritdoc cref="BackupDescription.Cluster"/>
+    public string? Cluster { get; set; }
+
     private NodeRuntime Runtime => link.Node.Runtime;
 
     private bool IsReplicated => Runtime.FeatureLevel >= Level;
 
     /// <summary>Returns null while this node cannot know of the cluster's backups.</summary>
-    public BackupDescription? Describe() => _known is null ? null : BackupStatus.Describe(this);
+    public BackupDescription? Describe() => _known is null ? null : BackupStatus.Describe(this, Cluster);
 
     public bool IsMember(string node) => Runtime.Members.Members.Any(member => member.Name == node);
 

@@ -12,7 +12,7 @@ internal static class BackupStatus
     /// <summary>Returns the age of an archive's newest restore point from which operators should know of it.</summary>
     public static TimeSpan UnusualAgeOf(TimeSpan interval) => TimeSpan.FromMinutes(10) + (2 * interval);
 
-    public static BackupDescription Describe(IBackupRegistry registry)
+    public static BackupDescription Describe(IBackupRegistry registry, string? cluster = null)
     {
         var (record, now) = (registry.Known, registry.Now);
         var present = record.Archives.Where(entry => IsPresent(registry, entry)).ToList();
@@ -29,6 +29,7 @@ internal static class BackupStatus
             problems.Add($"the archive has had no new restore point for {age / 60} min");
         return new()
         {
+            Cluster = cluster,
             NewestRestorePoint = newest?.Time,
             AgeSeconds = SecondsSince(newest?.ClusterTime),
             ArchiveAgeSeconds = age,

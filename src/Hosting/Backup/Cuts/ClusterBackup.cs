@@ -13,6 +13,8 @@ namespace RaftKv.Hosting.Backup;
 /// <param name="clock">Measures and delays.</param>
 internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, MasterKey? master, TimeProvider clock)
 {
+    private volatile BackupSource? _source;
+
     public string Cluster { get; } = cluster.ToString("x16", CultureInfo.InvariantCulture);
 
     public MasterKey? Master => master;
@@ -21,6 +23,9 @@ internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, MasterKey?
 
     /// <summary>Gets the header of each backup of all tenants that has reached its stream or its place.</summary>
     public Func<BackupHeader, Task>? OnDelivered { get; init; }
+
+    /// <summary>Reads <see cref="BackupHeader.Source"/> before each cut, because a restore can change it while an archive runs.</summary>
+    public Func<CancellationToken, Task<BackupSource>>? ReadSource { get; init; }
 
     /// <summary>Writes a full backup to a stream. If it fails on the way, the stream ends with the reason.</summary>
     /// <param name="stream">Gets the backup. It stays open.</param>
@@ -50,12 +55,17 @@ internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, MasterKey?
     }
 
     /// <summary>Opens a cut for an archive, which decides what it writes.</summary>
-    public Task<IClusterCut> OpenAsync(CancellationToken cancellationToken) => cuts.OpenAsync(cancellationToken);
+    public async Task<IClusterCut> OpenAsync(CancellationToken cancellationToken)
+    {
+        if (ReadSource is not null)
+            _source = await ReadSource(cancellationToken).ConfigureAwait(false);
+        return await cuts.OpenAsync(cancellationToken).ConfigureAwait(false);
+    }
 
     /// <summary>Returns the header of a new backup.</summary>
     public BackupHeader Describe(IClusterCut cut) => new()
     {
-        Id = Ambient.NewGuid(), Cluster = Cluster, Time = cut.Time, ClusterTime = cut.ClusterTime,
+        Id = Ambient.NewGuid(), Cluster = Cluster, Source = _source, Time = cut.Time, ClusterTime = cut.ClusterTime,
         Needs = Math.Max(BackupFormat.FirstLevel, cut.Level), PauseMs = cut.Pause.TotalMilliseconds,
     };
 
@@ -64,7 +74,7 @@ internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, MasterKey?
         Func<BackupHeader, Func<Stream, Task>, Task> deliver, BackupOptions options, CancellationToken stopping, CancellationToken cancellationToken)
     {
         var began = clock.GetTimestamp();
-        await using var cut = await cuts.OpenAsync(cancellationToken).ConfigureAwait(false);
+        await using var cut = await OpenAsync(cancellationToken).ConfigureAwait(false);
         if (options.Tenants.FirstOrDefault(name => TenantDatabase.IsName(name) || !cut.Tenants.Any(t => t.Name == name)) is { } unknown)
             throw new UnknownTenantException(unknown);
         var header = Describe(cut);

@@ -50,9 +50,12 @@ internal sealed class CutWriter(IClusterCut cut, TimeProvider clock)
         var partitions = chosen.SelectMany(t => t.Partitions).OrderBy(p => p.Number).ToList();
         var described = await DescribeAsync(cut, chosen, cancellationToken).ConfigureAwait(false);
         var records = partitions.Sum(p => p.Keys) + described.SelectMany(t => t.Partitions).Sum(p => p.Elements);
+        var allBytes = partitions.Sum(p => p.Bytes) + (records * RecordOverhead);
+        // An increment can have all records too.
+        UploadStream.Announce(stream, allBytes);
         header = header with
         {
-            ExpectedBytes = Since is null ? partitions.Sum(p => p.Bytes) + (records * RecordOverhead) : 0,
+            ExpectedBytes = Since is null ? allBytes : 0,
             IsPartial = Tenants.Count > 0,
             HighestRevision = cut.HighestRevision,
             LostGroups = chosen.SelectMany(t => t.LostGroups).Distinct().Order().ToList() is [_, ..] lost ? lost : null,

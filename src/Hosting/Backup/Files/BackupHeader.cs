@@ -22,6 +22,9 @@ internal sealed record BackupHeader : CatalogueObject
     /// <summary>The cluster whose data this is, in hexadecimal digits.</summary>
     public required string Cluster { get; init; }
 
+    /// <summary>Tells an operator which cluster that is; null in backups of earlier programs.</summary>
+    public BackupSource? Source { get; init; }
+
     /// <summary>The moment of the data, by the clock of the node that made the backup.</summary>
     public required DateTimeOffset Time { get; init; }
 

@@ -13,6 +13,9 @@ internal sealed partial record BackupName(DateTimeOffset Time, string Id)
         $"{header.Time.UtcDateTime:yyyy-MM-dd'T'HH-mm-ss'Z'}-{(header.Previous is null ? "full" : "changes")}-{header.Id.ToString("N")[..8]}")
         + BackupFormat.Extension;
 
+    /// <summary>Returns the beginning that the names have in the ten minutes of a time, such as those from 10:20 to 10:29.</summary>
+    public static string StartAt(DateTimeOffset time) => time.UtcDateTime.ToString("yyyy-MM-dd'T'HH-mm", CultureInfo.InvariantCulture)[..^1];
+
     /// <summary>Returns null for a file that was renamed.</summary>
     public static BackupName? TryRead(string name) => Form().Match(name) is { Success: true } match && DateTimeOffset.TryParseExact(
         match.Groups["time"].Value, "yyyy-MM-dd'T'HH-mm-ss", CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var time)

@@ -7,9 +7,6 @@ namespace RaftKv.Hosting.Backup;
 /// <summary>The objects directly below a prefix of a bucket.</summary>
 internal sealed class BucketPlace(StoreRequests requests, BackupUrl url) : IBackupPlace
 {
-    /// <summary>An SDK does not repeat a request whose response breaks off, and a restore makes thousands of them.</summary>
-    private const int MaxReadAttempts = 3;
-
     private const int MinRangeBytes = 4 << 10, MaxRangeBytes = 4 << 20;
 
     public string Location { get; } = url.ToString();
@@ -28,11 +25,20 @@ internal sealed class BucketPlace(StoreRequests requests, BackupUrl url) : IBack
 
     public bool IsFull { get; private set; }
 
+    /// <inheritdoc cref="StoreRequests.Outage"/>
+    public string? Outage => requests.Outage;
+
+    /// <inheritdoc cref="IObjectClient.HasVersions"/>
+    public bool HasVersions => requests.HasVersions(url.Bucket);
+
     public string PathOf(string name) => UrlOf(name).ToString();
 
-    public async Task<IReadOnlyList<ListedFile>> ListAsync(CancellationToken cancellationToken)
+    public Task<IReadOnlyList<ListedFile>> ListAsync(CancellationToken cancellationToken) => ListAsync("", cancellationToken);
+
+    /// <summary>Returns the files whose names continue a text, in ordinal order.</summary>
+    public async Task<IReadOnlyList<ListedFile>> ListAsync(string start, CancellationToken cancellationToken)
     {
-        var (files, prefix, next) = (new List<ListedFile>(), UrlOf("").Key, default(string));
+        var (files, prefix, next) = (new List<ListedFile>(), UrlOf(start).Key, default(string));
         do
         {
             await requests.SendAsync(Location, 0, async (client, token) =>
@@ -96,34 +102,33 @@ internal sealed class BucketPlace(StoreRequests requests, BackupUrl url) : IBack
         {
             await stream.CompleteAsync().ConfigureAwait(false);
         }
-        catch (NameTakenException)
+        catch (IOException e) when (e is NameTakenException or FileNotFoundException or BackupStoreException { RetryTime.Ticks: 0 })
         {
-            // An SDK repeats a request whose answer was lost. The store then refuses it because of this upload's own object.
-            var found = await new BucketPlace(requests, UrlOf(name)) { IsFile = true }.ListAsync(cancellationToken).ConfigureAwait(false);
-            if (found is not [{ Length: > 0 } file] || file.Length != stream.Length)
-                throw;
-            var tail = new byte[stream.Tail.Length];
-            await ReadAsync(UrlOf(name), stream.Length - tail.Length, tail, cancellationToken).ConfigureAwait(false);
-            if (!stream.Tail.SequenceEqual(tail))
+            // A request whose answer was lost is repeated, also by an SDK. Stores then refuse it in many ways: the name is taken, the object is
+            // locked, or the upload is unknown.
+            if (!await IsStoredAsync(stream, name, cancellationToken).ConfigureAwait(false))
                 throw;
         }
     }
 
-    private async Task ReadAsync(BackupUrl file, long offset, Memory<byte> into, CancellationToken cancellationToken)
+    /// <summary>True if an object has the length and the end of an upload. False also if the store refuses to tell.</summary>
+    private async Task<bool> IsStoredAsync(UploadStream stream, string name, CancellationToken cancellationToken)
     {
-        for (var attempt = 1; ; attempt++)
+        try
         {
-            try
-            {
-                await requests.SendAsync(
-                    file.ToString(), into.Length, (client, token) => client.ReadAsync(file.Bucket, file.Key, offset, into, token), cancellationToken)
-                    .ConfigureAwait(false);
-                return;
-            }
-            catch (BackupStoreException e) when (e.IsTransient && attempt < MaxReadAttempts)
-            {
-                // The SDK pauses between its own attempts.
-            }
+            var found = await new BucketPlace(requests, UrlOf(name)) { IsFile = true }.ListAsync(cancellationToken).ConfigureAwait(false);
+            if (found is not [{ Length: > 0 } file] || file.Length != stream.Length)
+                return false;
+            var tail = new byte[stream.Tail.Length];
+            await ReadAsync(UrlOf(name), stream.Length - tail.Length, tail, cancellationToken).ConfigureAwait(false);
+            return stream.Tail.SequenceEqual(tail);
+        }
+        catch (BackupStoreException e) when (e.RetryTime == TimeSpan.Zero)
+        {
+            return false;
         }
     }
+
+    private Task ReadAsync(BackupUrl file, long offset, Memory<byte> into, CancellationToken cancellationToken) => requests.SendAsync(
+        file.ToString(), into.Length, (client, token) => client.ReadAsync(file.Bucket, file.Key, offset, into, token), cancellationToken);
 }

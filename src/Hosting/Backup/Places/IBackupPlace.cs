@@ -30,8 +30,8 @@ internal interface IBackupPlace
 
     /// <summary>Creates a whole file if its name is free, and returns its length.</summary>
     /// <remarks>
-    /// A failed call leaves no file, or the complete one if only the answer of a store was lost. A store checks the name atomically; a
-    /// directory checks it just before the rename.
+    /// A failed call leaves no file, or the complete one if a store has failed before its answer. A store checks the name atomically, or not
+    /// at all if it lacks conditional writes. A directory checks it just before the rename.
     /// </remarks>
     /// <param name="name">Name of the file.</param>
     /// <param name="write">Writes the content, with asynchronous calls.</param>
@@ -48,8 +48,8 @@ internal interface IBackupPlace
 /// <summary>An object store has not answered, or has refused a request. This says nothing about its files.</summary>
 internal sealed class BackupStoreException(string message) : IOException(message)
 {
-    /// <summary>True if the same request can succeed soon.</summary>
-    public bool IsTransient { get; init; }
+    /// <summary>Time after its first failure for which the request is repeated; zero if that cannot help.</summary>
+    public TimeSpan RetryTime { get; init; }
 }
 
 /// <summary>A file was not created, because another one has its name.</summary>

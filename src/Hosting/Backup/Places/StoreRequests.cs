@@ -1,66 +1,75 @@
-using System.Net.Sockets;
-using RaftKv.Engine.Io;
+using RaftKv.Engine;
 
 namespace RaftKv.Hosting.Backup;
 
 /// <summary>
-/// Gives each request to an object store a deadline, and translates its failure. Thread-safe.
-/// Invariant: no text or exception of an SDK is passed on, because it can have a key's id or a signed URL (<c>BucketPlaceTests</c>).
+/// Gives each request to an object store a deadline, and repeats it during an outage. Thread-safe.
+/// Invariant: an outage of less than a minute fails no request, and a refusal of the settings is not repeated (<c>StoreOutageTests</c>).
 /// </summary>
 internal sealed class StoreRequests(BackupStore store, TimeProvider clock)
 {
-    /// <summary>A request can take this long, with the repetitions of its SDK, and a second more for each <see cref="MinBytesPerSecond"/>.</summary>
+    /// <summary>An attempt can take this long, with the repetitions of its SDK, and a second more for each <see cref="MinBytesPerSecond"/>.</summary>
     private const int PatienceSeconds = 30;
 
     private const int MinBytesPerSecond = 128 << 10;
-    private const int MaxCodeLength = 64;
+    private const int FirstPauseMs = 100, MaxPauseMs = 3_000;
+
+    /// <summary>Time after which a request that is still being repeated becomes an <see cref="Outage"/>.</summary>
+    private static readonly TimeSpan QuietTime = TimeSpan.FromSeconds(5);
+
+    private string? _outage;
 
     public TimeProvider Clock => clock;
 
-    /// <summary>Sends a request for a URL that moves some bytes.</summary>
+    /// <summary>The last failure of a request that has been repeated for some seconds, and still is; otherwise null.</summary>
+    public string? Outage => Volatile.Read(ref _outage);
+
+    /// <inheritdoc cref="IObjectClient.HasVersions"/>
+    public bool HasVersions(string bucket) => store.HasAnswered && store.Client.HasVersions(bucket);
+
+    /// <summary>Sends a request for a URL that moves some bytes. <paramref name="send"/> can be called again after it has taken effect.</summary>
     /// <exception cref="IOException">The request has failed; see <see cref="IBackupPlace"/> for the types.</exception>
     public async Task SendAsync(string url, long bytes, Func<IObjectClient, CancellationToken, Task> send, CancellationToken cancellationToken)
     {
-        var (client, seconds) = (store.Client, PatienceSeconds + (bytes / MinBytesPerSecond));
-        using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(seconds), clock);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
+        var (began, failedAt, shown) = (clock.GetTimestamp(), default(long?), default(string));
         try
         {
-            await send(client, either.Token).ConfigureAwait(false);
+            for (var pause = FirstPauseMs; await AttemptAsync(url, bytes, send, cancellationToken).ConfigureAwait(false) is { } failure;)
+            {
+                failedAt ??= clock.GetTimestamp();
+                if (failure is not BackupStoreException { RetryTime: var time } || clock.GetElapsedTime(failedAt.Value) >= time)
+                    throw failure;
+                if (clock.GetElapsedTime(began) >= QuietTime)
+                    Volatile.Write(ref _outage, shown = failure.Message);
+                // Parallel requests must not return together to a store that is overloaded.
+                await Task.Delay(TimeSpan.FromMilliseconds(Ambient.Random.Next(pause / 2, pause)), clock, cancellationToken).ConfigureAwait(false);
+                pause = Math.Min(2 * pause, MaxPauseMs);
+            }
+        }
+        finally
+        {
+            Interlocked.CompareExchange(ref _outage, null, shown);
+        }
+    }
+
+    /// <summary>Sends a request once. Returns its failure, or null.</summary>
+    private async Task<IOException?> AttemptAsync(
+        string url, long bytes, Func<IObjectClient, CancellationToken, Task> send, CancellationToken cancellationToken)
+    {
+        var (client, seconds) = (store.Client, PatienceSeconds + (bytes / MinBytesPerSecond));
+        using var deadline = new TimeLimit(TimeSpan.FromSeconds(seconds), clock, cancellationToken);
+        try
+        {
+            await send(client, deadline.Token).ConfigureAwait(false);
+            store.HasAnswered = true;
+            return null;
         }
         catch (Exception e)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            throw client.FindRefusal(e) is var (status, code) ? Translate(url, status, code)
-                : new BackupStoreException(deadline.IsCancellationRequested ? $"the store of {url} has not answered within {seconds} s"
-                    : $"the request for {url} has failed: {Describe(e)}")
-                { IsTransient = true };
+            return client.FindRefusal(e) is var (status, code) ? StoreFailures.OfRefusal(url, status, code)
+                : deadline.IsCancellationRequested ? StoreFailures.OfSilence(url, seconds, store.HasAnswered)
+                : StoreFailures.OfException(url, e, store.HasAnswered);
         }
     }
-
-    private static IOException Translate(string url, int status, string? code)
-    {
-        var answer = code is { Length: > 0 and <= MaxCodeLength } && code.All(char.IsAsciiLetterOrDigit) ? $"{status} {code}" : $"{status}";
-        return (status, code) switch
-        {
-            // A 404 without such a code can come from a proxy.
-            (_, "NoSuchKey" or "BlobNotFound") => new FileNotFoundException($"{url} does not exist", url),
-            (_, "PreconditionFailed" or "ConditionNotMet" or "BlobAlreadyExists") => new NameTakenException(url),
-            (_, "InvalidObjectState" or "BlobArchived") => new IOException($"{url} is in an offline tier of its store ({answer})"),
-            (507, _) or (_, "QuotaExceeded" or "XMinioAdminBucketQuotaExceeded") => new DiskFullException($"the store of {url} is full ({answer})"),
-            (_, "NoSuchBucket" or "ContainerNotFound") => new BackupStoreException($"the bucket or container of {url} does not exist: create it"),
-            (401 or 403, _) => new BackupStoreException($"the store refuses access to {url} ({answer}): check the credentials and their rights"),
-            (301, _) => new BackupStoreException($"the bucket of {url} is in another region ({answer})"),
-            _ => new BackupStoreException($"the store of {url} answers {answer}") { IsTransient = status is 408 or 429 or >= 500 },
-        };
-    }
-
-    private static string Describe(Exception failure) => failure switch
-    {
-        SocketException socket => new SocketException((int)socket.SocketErrorCode).Message,
-        HttpRequestException { HttpRequestError: HttpRequestError.SecureConnectionError } => "no TLS connection; check the store's certificate",
-        { InnerException: { } inner } => Describe(inner),
-        IOException => "the connection has ended",
-        _ => $"{failure.GetType().Name}; check the store's endpoint and credentials",
-    };
 }

@@ -32,6 +32,7 @@ internal sealed class UploadStream(
     private Task _sending = Task.CompletedTask;
     private ObjectUpload? _upload;
     private int _part;
+    private long _partBytes = parts.ShortBytes;
     private long _borrowed;
 
     public override bool CanWrite => true;
@@ -41,6 +42,11 @@ internal sealed class UploadStream(
     /// <summary>The last bytes that were written.</summary>
     public ReadOnlySpan<byte> Tail => _tail.AsSpan(TailBytes - (int)Math.Min(TailBytes, Length));
 
+    private bool HasLongParts => _partBytes > parts.ShortBytes;
+
+    /// <summary>Tells a stream about how many bytes it will get at most, before the first one. Only an upload needs that, for its parts.</summary>
+    public static void Announce(Stream stream, long expectedBytes) => (stream as UploadStream)?.ChooseParts(expectedBytes);
+
     public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
     {
         var last = Math.Min(TailBytes, buffer.Length);
@@ -48,20 +54,15 @@ internal sealed class UploadStream(
         buffer.Span[^last..].CopyTo(_tail.AsSpan(TailBytes - last));
         while (!buffer.IsEmpty)
         {
-            if (_filled.Length == parts.BytesOf(_part))
+            if (_filled.Length == _partBytes)
                 await BeginNextPartAsync(cancellationToken).ConfigureAwait(false);
-            var count = (int)Math.Min(buffer.Length, parts.BytesOf(_part) - _filled.Length);
-            if (Offset + count > SmallBytes && _filled is MemoryStream small && small.Capacity < parts.ShortBytes)
-            {
-                small.Capacity = parts.ShortBytes;
-                memory?.Add(MemoryPart.Backups, parts.ShortBytes);
-                _borrowed += parts.ShortBytes;
-            }
-
+            var count = (int)Math.Min(buffer.Length, _partBytes - _filled.Length);
+            if (Offset + count > Math.Min(SmallBytes, parts.ShortBytes) && _filled is MemoryStream small)
+                MakeRoomForPart(small);
             await _filled.WriteAsync(buffer[..count], cancellationToken).ConfigureAwait(false);
             buffer = buffer[count..];
             Offset += count;
-            if (_part >= parts.ShortCount && _filled.Length > parts.BytesOf(_part) / 4 * 3)
+            if (HasLongParts && _filled.Length > _partBytes / 4 * 3)
                 await SlowDownAsync(count, cancellationToken).ConfigureAwait(false);
         }
     }
@@ -71,8 +72,11 @@ internal sealed class UploadStream(
     {
         if (_part == 0)
         {
-            _filled.Position = 0;
-            await SendAsync(Length, (client, token) => client.PutAsync(url.Bucket, url.Key, _filled, token)).ConfigureAwait(false);
+            await SendAsync(Length, (client, token) =>
+            {
+                _filled.Position = 0;
+                return client.PutAsync(url.Bucket, url.Key, _filled, token);
+            }).ConfigureAwait(false);
             return;
         }
 
@@ -102,6 +106,27 @@ internal sealed class UploadStream(
         await base.DisposeAsync().ConfigureAwait(false);
     }
 
+    private void ChooseParts(long expectedBytes)
+    {
+        Invariant.That(Offset == 0, "the length of an upload's parts is chosen before its first byte");
+        _partBytes = parts.BytesFor(expectedBytes);
+    }
+
+    private void MakeRoomForPart(MemoryStream small)
+    {
+        if (HasLongParts)
+        {
+            _filled = PhysicalFileSystem.CreateUnnamed(spoolDirectory);
+            small.WriteTo(_filled);
+        }
+        else if (small.Capacity < parts.ShortBytes)
+        {
+            small.Capacity = parts.ShortBytes;
+            memory?.Add(MemoryPart.Backups, parts.ShortBytes);
+            _borrowed += parts.ShortBytes;
+        }
+    }
+
     /// <summary>Spreads the wait for a long part over many writes. The cluster ends a backup whose data is not read for a minute or two.</summary>
     private async Task SlowDownAsync(int written, CancellationToken cancellationToken)
     {
@@ -113,8 +138,7 @@ internal sealed class UploadStream(
     {
         await _sending.WaitAsync(cancellationToken).ConfigureAwait(false);
         var full = _filled;
-        var needsFile = _part + 1 >= parts.ShortCount && _sent is MemoryStream;
-        (_filled, _sent) = (needsFile ? PhysicalFileSystem.CreateUnnamed(spoolDirectory) : _sent, full);
+        (_filled, _sent) = (_sent, full);
         _filled.SetLength(0);
         _part++;
         // The SDK computes checksums before its first wait.

@@ -83,13 +83,30 @@ internal sealed class BackupChoice(BackupDirectory directory, RestoreOptions wan
             return [.. directory.Moments];
         if (clusters.Find(c => c.Key.Equals(cluster, StringComparison.OrdinalIgnoreCase)) is { } found)
             return [.. found];
-        var known = clusters.Count == 0 ? "none" : string.Join(", ", clusters.Select(c => $"{c.Key} (until {TimeText.Of(c.Last().Header.Time)})"));
+        var known = clusters.Count == 0 ? "none" : string.Join(", ", clusters.Select(c => Describe(c, clusters)));
         if (directory.Backups.LastOrDefault(b => b.Header is null) is { } unreadable)
             known += $"; {unreadable.Problem}";
         var message = cluster is null
-            ? $"{directory.Path} has backups of several clusters; choose one with {clusterOption}: {known}"
+            ? $"{directory.Path} has backups of several clusters; choose one with {clusterOption}: {known}. "
+                + "The newest need not be the right one: a cluster shows its id in its status, and in its log at each start"
             : $"{clusterOption} is '{PrintableText.Of(cluster)}'; clusters with backups in {directory.Path}: {known}";
         throw new BackupChoiceException(message) { NeedsCluster = true };
+    }
+
+    /// <summary>Describes a cluster, so that an operator can tell the lost one from its ancestor, a copy for tests, or an empty successor.</summary>
+    private static string Describe(IGrouping<string, BackupMoment> cluster, List<IGrouping<string, BackupMoment>> all)
+    {
+        var (since, last) = (cluster.First().Header.Time, cluster.Last());
+        // Expired backups are gone, so the first file does not tell which of two clusters is the older one.
+        var concurrent = all.Where(other => other != cluster && other.First().Header.Time < last.Header.Time && other.Last().Header.Time > since);
+        string[] facts =
+        [
+            $"until {TimeText.Of(last.Header.Time)}", $"since {TimeText.Of(since)}", $"{last.Chain.Sum(file => file.Length)} bytes",
+            .. BackupSource.Describe(last.Header),
+            .. concurrent.Select(other => last.Header.Source?.Ancestors?.Contains(other.Key) is true
+                ? $"probably a copy, because {other.Key} went on" : $"ran beside {other.Key}"),
+        ];
+        return $"{cluster.Key} ({string.Join("; ", facts)})";
     }
 
     /// <summary>Returns at least one moment.</summary>

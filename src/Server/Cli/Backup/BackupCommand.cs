@@ -117,6 +117,7 @@ internal static class BackupCommand
     private static async Task<long> CopyAsync(PieceReader pieces, Stream into, Action? beforeWrite, CancellationToken token)
     {
         using var progress = new Progress();
+        UploadStream.Announce(into, pieces.Header.ExpectedBytes);
         beforeWrite?.Invoke();
         await into.WriteAsync(pieces.Start, token);
         var (length, content, began) = ((long)pieces.Start.Length, 0L, Stopwatch.GetTimestamp());

@@ -14,7 +14,13 @@ internal sealed class ArchiveBucket : IObjectClient
     /// <summary>Runs at each step: "list", "next page", "read", "put", "answer of put" and "delete". It can fail or delay the request.</summary>
     public Func<string, CancellationToken, Task> OnStep { get; set; } = (_, _) => Task.CompletedTask;
 
+    /// <summary>Number of listings of all files.</summary>
     public int Listings { get; private set; }
+
+    /// <summary>Number of listings of the files with some beginning.</summary>
+    public int PartialListings { get; private set; }
+
+    public bool IsVersioned { get; set; }
 
     public BackupStore Store => new BucketStore(this);
 
@@ -25,9 +31,11 @@ internal sealed class ArchiveBucket : IObjectClient
     public async Task<(IReadOnlyList<ListedFile> Files, string? Next)> ListAsync(
         string bucket, string prefix, string? page, CancellationToken cancellationToken)
     {
-        Listings += page is null ? 1 : 0;
+        Listings += page is null && prefix.EndsWith('/') ? 1 : 0;
+        PartialListings += page is null && !prefix.EndsWith('/') ? 1 : 0;
         await OnStep(page is null ? "list" : "next page", cancellationToken);
-        var keys = Objects.Keys.Where(key => string.CompareOrdinal(key, page) > 0).Order(StringComparer.Ordinal).Take(3).ToList();
+        var keys = Objects.Keys.Where(key => key.StartsWith(prefix, StringComparison.Ordinal) && string.CompareOrdinal(key, page) > 0)
+            .Order(StringComparer.Ordinal).Take(3).ToList();
         return (keys.ConvertAll(key => new ListedFile(key, Objects[key].Length, "1")), keys.LastOrDefault());
     }
 
@@ -60,6 +68,8 @@ internal sealed class ArchiveBucket : IObjectClient
     public Task CompleteAsync(ObjectUpload upload, CancellationToken cancellationToken) => throw new NotSupportedException();
 
     public Task AbortAsync(ObjectUpload upload, CancellationToken cancellationToken) => throw new NotSupportedException();
+
+    public bool HasVersions(string bucket) => IsVersioned;
 
     public (int Status, string? Code)? FindRefusal(Exception failure) =>
         failure is HttpRequestException { StatusCode: { } status } ? ((int)status, failure.Message) : null;

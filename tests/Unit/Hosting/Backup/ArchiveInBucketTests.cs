@@ -1,12 +1,15 @@
 using System.Net;
 using RaftKv.Hosting.Backup;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Backup;
 using RaftKv.Tests.Harness.Io;
+using RaftKv.Tests.Unit.Transport;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting.Backup;
 
 /// <summary>An archive in an object store that fails, fills up, or serves several clusters.</summary>
+[Trait(Timing.Name, Timing.Simulated)]
 public sealed class ArchiveInBucketTests
 {
     private readonly SteppedTime _clock = new(DateTimeOffset.UnixEpoch.AddYears(56));
@@ -20,6 +23,7 @@ public sealed class ArchiveInBucketTests
     {
         await _nodes.RunAsync(120, _nodes.Start("n1"), _nodes.Start("n2"), _nodes.Start("n3"));
         Assert.Equal(2, _bucket.Listings);
+        Assert.InRange(_bucket.PartialListings, 24, 48);
         Assert.Equal("n1:120", await _nodes.DescribeChainsAsync());
     }
 
@@ -29,12 +33,55 @@ public sealed class ArchiveInBucketTests
         var (n1, n2) = (_nodes.Start("n1"), _nodes.Start("n2"));
         await _nodes.RunAsync(2, n1, n2);
         _bucket.Refuse(["list", "read", "put", "delete"]);
-        await _nodes.RunAsync(90, n1, n2);
+        await _nodes.RunAsync(11, n1, n2);
+        // Each round waits a minute for the store, and a simulation ends after an hour.
+        _clock.Advance(TimeSpan.FromMinutes(68));
+        await _nodes.RunAsync(11, n1, n2);
         Assert.Matches("^node n1: .* 90 min old: .*503", _nodes.Status.Problems[0]);
         _bucket.Refuse([]);
         await _nodes.RunAsync(2, n2, n1);
         Assert.Empty(_nodes.Status.Problems);
         Assert.Equal("n1:4", await _nodes.DescribeChainsAsync());
+    }
+
+    [Fact]
+    public async Task A_short_outage_is_shown_while_it_lasts_and_costs_no_restore_point()
+    {
+        var n1 = _nodes.Start("n1");
+        _bucket.Refuse(["put"]);
+        var round = _nodes.RunAsync(1, n1);
+        await Wait.UntilAsync(() => _nodes.Status.Problems.Count > 0);
+        Assert.Matches("waits for its store: .*503", Assert.Single(_nodes.Status.Problems));
+        _bucket.Refuse([]);
+        await round;
+        Assert.Equal((0, 0L, "n1:1"), (_nodes.Status.Problems.Count, n1.State.Failures, await _nodes.DescribeChainsAsync()));
+    }
+
+    [Theory]
+    [InlineData("ObjectLockedByBucketPolicy")]
+    [InlineData("BlobImmutableDueToPolicy")]
+    public async Task A_lock_is_named_and_its_backups_are_removed_when_it_ends(string code)
+    {
+        await _nodes.RunAsync(2, _nodes.Start("n1"));
+        var n1 = StartWithShortKeep(_nodes);
+        _bucket.OnStep = (step, _) => step == "delete" ? throw MemoryObjects.Refusal(409, code) : Task.CompletedTask;
+        await _nodes.RunAsync(10, n1);
+        Assert.Matches("grows: .* is locked .*archiveKeep", Assert.Single(_nodes.Status.Problems));
+        _bucket.Refuse([]);
+        await _nodes.RunAsync(5, n1);
+        Assert.Equal("n1:15", await _nodes.DescribeChainsAsync());
+    }
+
+    [Theory]
+    [InlineData(false, 0)]
+    [InlineData(true, 1)]
+    public async Task The_log_says_that_a_versioned_bucket_keeps_removed_backups(bool isVersioned, int warnings)
+    {
+        var log = new LineLogger();
+        (_nodes.Logger, _bucket.IsVersioned) = (log, isVersioned);
+        await _nodes.RunAsync(2, _nodes.Start("n1"));
+        await _nodes.RunAsync(20, StartWithShortKeep(_nodes));
+        Assert.Equal(warnings, log.Lines.Count(line => line.Contains("noncurrent versions", StringComparison.Ordinal)));
     }
 
     [Theory]

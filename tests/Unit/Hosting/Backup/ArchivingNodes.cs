@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Engine.Encryption;
 using RaftKv.Hosting.Backup;
@@ -16,6 +17,8 @@ internal sealed class ArchivingNodes(SteppedTime clock, BackupPlaces places, str
     public HashSet<string> Down { get; } = [];
 
     public HashSet<string> Removed { get; } = [];
+
+    public ILogger Logger { get; set; } = NullLogger.Instance;
 
     public bool HasLeader { get; set; } = true;
 
@@ -43,7 +46,7 @@ internal sealed class ArchivingNodes(SteppedTime clock, BackupPlaces places, str
     }
 
     public ArchiveKeeper Start(string node, BackupPlaces? own = null, MasterKey? master = null, bool isReleased = false) =>
-        new(Options, own ?? places, node, new(Cuts, cluster, master, clock), NullLogger.Instance, isReleased ? null : this);
+        new(Options, own ?? places, node, new(Cuts, cluster, master, clock), Logger, isReleased ? null : this);
 
     /// <summary>In each minute a key changes, and each keeper has a round.</summary>
     public async Task RunAsync(int minutes, params ArchiveKeeper[] keepers)

@@ -91,9 +91,9 @@ public sealed class BackupPlaceTests(ObjectServers servers) : IClassFixture<Obje
         static async Task FailsAsync(BackupStore store, string location, string reason)
         {
             var place = new BackupPlaces(new PhysicalFileSystem(), store).ForBackup(location);
-            foreach (var request in new Func<Task>[] { () => place.ListAsync(default), () => CreateAsync(place, "f", [1]) })
+            foreach (var request in new Task[] { place.ListAsync(default), CreateAsync(place, "f", [1]) })
             {
-                var failure = await Assert.ThrowsAsync<BackupStoreException>(request);
+                var failure = await Assert.ThrowsAsync<BackupStoreException>(() => request);
                 Assert.Matches(reason, failure.Message);
                 Assert.DoesNotMatch($"{ObjectServer.User}|{ObjectServer.Secret}|d3Jv", $"{failure}");
             }

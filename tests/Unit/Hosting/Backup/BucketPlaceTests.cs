@@ -1,7 +1,9 @@
+using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Backup;
 using Xunit;
 
@@ -15,7 +17,7 @@ public sealed class BucketPlaceTests
     private readonly SteppedTime _clock = new(DateTimeOffset.UnixEpoch.AddYears(56));
     private readonly BucketPlace _place;
 
-    public BucketPlaceTests() => _place = Open(new(1_000, 3), TimeProvider.System);
+    public BucketPlaceTests() => _place = Open(new(1_000, 3), Ambient.Time);
 
     [Theory]
     [InlineData(0)]
@@ -36,22 +38,46 @@ public sealed class BucketPlaceTests
     }
 
     [Fact]
-    public async Task An_upload_borrows_two_short_parts_however_long_its_later_ones_are()
+    public async Task An_upload_borrows_two_short_parts_however_long_it_is()
     {
         const int Part = 300_000;
         var borrowed = 0L;
         _objects.BeforeRequest = (_, _) => Task.FromResult(borrowed = Math.Max(borrowed, _memory.BytesOf(MemoryPart.Backups)));
         await CreateAsync(Open(new(Part, 3), TimeProvider.System), new byte[10 * Part]);
         Assert.Equal((2L * Part, 0L), (borrowed, _memory.BytesOf(MemoryPart.Backups)));
-        var parts = Enumerable.Range(0, 10_000).Select(UploadParts.Default.BytesOf).ToList();
-        Assert.True(parts.Sum() > 5L << 40 && parts.Min() >= 5 << 20 && parts.Max() <= 4_000L << 20);
+    }
+
+    [Theory]
+    [InlineData(0, 5_001, 6)]
+    [InlineData(3_000, 2_500, 3)]
+    [InlineData(50_000, 50_001, 0)]
+    [InlineData(50_000, 9_000, 0)]
+    [InlineData(50_000, 120_000, 0)]
+    public async Task The_parts_of_an_upload_are_equal_and_only_short_ones_wait_in_memory(int expected, int length, int inMemory)
+    {
+        var content = new byte[length];
+        new Random(length).NextBytes(content);
+        await _place.CreateAsync("file", async stream =>
+        {
+            UploadStream.Announce(stream, expected);
+            foreach (var piece in content.Chunk(700))
+                await stream.WriteAsync(piece);
+        }, default);
+        Assert.Equal(content, _objects.Objects["p/file"]);
+        Assert.Equal(inMemory, _objects.PartsFromMemory.Count);
     }
 
     [Fact]
-    public async Task Only_the_short_parts_of_an_upload_wait_in_memory()
+    public async Task A_backup_chooses_parts_that_are_long_enough()
     {
-        await CreateAsync(_place, new byte[50_000]);
-        Assert.Equal([1_000L, 1_000L, 1_000L], _objects.PartsFromMemory);
+        var (cuts, value, parts) = (new MemoryCuts(_clock), new byte[50_000], 0);
+        new Random(1).NextBytes(value);
+        cuts.Put(0, [1], value);
+        _objects.BeforeRequest = (request, _) => Task.FromResult(parts += request == "PutPartAsync" ? 1 : 0);
+        await new ClusterBackup(cuts, 1, null, _clock).CreateFileAsync(_place, new(), default, default);
+        Assert.InRange(parts, 3, 4);
+        Assert.All([0, 1L << 30, 20L << 30, 1L << 40, 5L << 40],
+            bytes => Assert.InRange(UploadParts.Default.BytesFor(bytes), Math.Max(5 << 20, 2 * bytes / 10_000), 4_000L << 20));
     }
 
     [Fact]
@@ -90,7 +116,8 @@ public sealed class BucketPlaceTests
     }
 
     [Theory]
-    [InlineData(503, "SlowDown", 3)]
+    [Trait(Timing.Name, Timing.Simulated)]
+    [InlineData(503, "SlowDown", int.MaxValue)]
     [InlineData(403, "ExpiredToken", 1)]
     [InlineData(404, "NoSuchBucket", 1)]
     [InlineData(404, "NotFound", 1)]
@@ -134,7 +161,8 @@ public sealed class BucketPlaceTests
         _objects.BeforeRequest = (_, token) => sent.Task.WaitAsync(token);
         await Open(new(8 * Piece, 1), clock).CreateAsync("file", async stream =>
         {
-            for (var i = 0; i < 8 + 16; i++)
+            UploadStream.Announce(stream, 16 * Piece);
+            for (var i = 0; i < 16 + 16; i++)
                 await stream.WriteAsync(new byte[Piece]);
             sent.SetResult();
         }, default);
@@ -152,6 +180,7 @@ public sealed class BucketPlaceTests
     }
 
     [Fact]
+    [Trait(Timing.Name, Timing.Simulated)]
     public async Task A_read_that_breaks_off_is_repeated()
     {
         await AddBackupsAsync(4);
@@ -182,6 +211,7 @@ public sealed class BucketPlaceTests
     }
 
     [Fact]
+    [Trait(Timing.Name, Timing.Simulated)]
     public async Task No_text_of_an_SDK_is_passed_on()
     {
         foreach (var thrown in new[] { MemoryObjects.Refusal(400, "?sig=hush"), new InvalidOperationException("hush", new IOException("hush")) })

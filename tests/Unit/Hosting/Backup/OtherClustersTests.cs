@@ -1,0 +1,50 @@
+using RaftKv.Hosting.Backup;
+using RaftKv.Tests.Harness;
+using RaftKv.Tests.Harness.Backup;
+using RaftKv.Tests.Harness.Io;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Hosting.Backup;
+
+/// <summary>Two clusters with the same settings for their archives.</summary>
+[Trait(Timing.Name, Timing.Simulated)]
+public sealed class OtherClustersTests
+{
+    private readonly SteppedTime _clock = new(DateTimeOffset.UnixEpoch.AddYears(56));
+    private readonly BackupPlaces _places = new(new SimulatedFileSystem("/archive"), new ArchiveBucket().Store);
+
+    [Theory]
+    [InlineData("/archive")]
+    [InlineData(ArchiveBucket.Url)]
+    public async Task Both_report_each_other_until_one_has_stopped(string location)
+    {
+        ArchivingNodes production = new(_clock, _places, location, 0xa1), staging = new(_clock, _places, location, 0xb2);
+        var (first, second) = (production.Start("n1"), staging.Start("n1"));
+        await production.RunAsync(7, first);
+        await production.RunAsync(5, second, first);
+        for (var minute = 0; minute < 20; minute++)
+        {
+            Assert.Matches("another cluster writes .*: 0+b2 .*this cluster is 0+a1", Assert.Single(production.Status.Problems));
+            Assert.Matches("another cluster writes .*: 0+a1 .*this cluster is 0+b2", Assert.Single(staging.Status.Problems));
+            await production.RunAsync(1, first, second);
+        }
+
+        await production.RunAsync(17, first);
+        Assert.Empty(production.Status.Problems);
+    }
+
+    [Fact]
+    public async Task A_cluster_with_a_wrong_clock_is_reported_only_if_it_still_writes()
+    {
+        var ahead = new ArchivingNodes(new(_clock.GetUtcNow().AddDays(1)), _places, ArchiveBucket.Url, 0xa1);
+        var successor = new ArchivingNodes(_clock, _places, ArchiveBucket.Url, 0xb2);
+        var (first, second) = (ahead.Start("n1"), successor.Start("n1"));
+        await ahead.RunAsync(2, first);
+        await successor.RunAsync(6, second);
+        Assert.Empty(successor.Status.Problems);
+        await ahead.RunAsync(1, first);
+        _clock.Advance(TimeSpan.FromHours(1));
+        await successor.RunAsync(1, second);
+        Assert.Matches("another cluster writes", Assert.Single(successor.Status.Problems));
+    }
+}
