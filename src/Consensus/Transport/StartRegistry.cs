@@ -16,6 +16,7 @@ namespace RaftKv.Consensus.Transport;
 ///     peers             count (4)
 ///     latest starts     their random numbers, the oldest first (8 each)
 ///     peers             by ascending number: number (8), counter (8) and random number (8) of the latest start
+///                       (with 2^32 added to the number: the start of this node that it has outlived at that peer)
 ///     checksum          4 bytes, CRC-32C of everything before
 /// Invariant: a start is in the file before a peer hears of it. With a full disk the node continues under its latest
 /// start (StartRegistryTests).
@@ -34,6 +35,9 @@ public sealed class StartRegistry : IDisposable
     private const int MaxStarts = 500;
     private const int MaxPeers = 10_000;
 
+    /// <summary>Added to the number of a peer for its entry of <see cref="TryOutlive"/>. No node has such a number.</summary>
+    private const ulong Outlived = 1UL << 32;
+
     private readonly IFileSystem _files;
     private readonly string _path;
     private readonly Lock _gate = new();
@@ -51,6 +55,9 @@ public sealed class StartRegistry : IDisposable
     /// Current start; the default value if the disk had no room for the first one. Peers then hear of no start.
     /// </summary>
     public NodeStart Current => _starts.Count == 0 ? default : new NodeStart(_counter, _starts[^1]);
+
+    /// <summary>Returns true if this process has been part of a cluster with a leader.</summary>
+    public Func<bool> HasServed { get; set; } = static () => false;
 
     /// <summary>Loads the file, if it exists, and adds a start.</summary>
     /// <param name="number">Random number of the start, not 0.</param>
@@ -73,6 +80,17 @@ public sealed class StartRegistry : IDisposable
     {
         var age = _counter - start.Counter;
         return start.Counter <= _counter && (age >= (ulong)_starts.Count || _starts[^((int)age + 1)] == start.Number);
+    }
+
+    /// <summary>
+    /// Decides about a start of this node that a peer remembers and the directory lacks. Returns true if the cluster has gone on without that
+    /// start, as it does when most directories were put back. The answer is stored, so that the peer cannot prevent the next start either.
+    /// </summary>
+    public bool TryOutlive(ulong peer, NodeStart remembered)
+    {
+        if (HasServed() && Remember(Outlived + peer, remembered))
+            Save();
+        return StartOf(Outlived + peer) == remembered;
     }
 
     /// <summary>Returns the latest start of a peer; the default value if there is none.</summary>

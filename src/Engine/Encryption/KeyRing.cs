@@ -156,7 +156,7 @@ public sealed class KeyRing
         if (isEncrypted && keys is null)
             throw new MasterKeyException($"{path} is encrypted, and the file '{Format.Name}' of its data directory is missing; restore that file");
         if (!isEncrypted && keys is not null)
-            throw new MasterKeyException($"{path} is not encrypted, although its data directory is; rebuild the node from its peers");
+            throw new MasterKeyException($"{path} is not encrypted, although its data directory is; {Advice.Rejoin}");
     }
 
     /// <summary>Adds a data key for new files; durable on return.</summary>
@@ -167,7 +167,7 @@ public sealed class KeyRing
         lock (_gate)
         {
             if (_keys.Count == MaxKeys)
-                throw new MasterKeyException($"{_path} has {MaxKeys} keys, and no more fit; rebuild this node with an empty data directory");
+                throw new MasterKeyException($"{_path} has {MaxKeys} keys, and no more fit; {Advice.Rejoin}");
             var key = new Entry(_keys.Count == 0 ? 1 : _keys[^1].Number + 1, _clock(), DataKey.Create());
             List<Entry> keys = [.. _keys, key];
             Save(keys);
@@ -225,7 +225,7 @@ public sealed class KeyRing
         if (BinaryPrimitives.ReadUInt64LittleEndian(reader) != _owner)
         {
             throw new MasterKeyException(
-                $"{_path} belongs to another data directory; restore the file of this one, or rebuild the node from its peers");
+                $"{_path} belongs to another data directory; restore the file of this one; or, {Advice.Rejoin}");
         }
 
         var id = Encoding.ASCII.GetString(reader.Slice(8, 8));
@@ -281,7 +281,7 @@ public sealed class KeyRing
     }
 
     private MasterKeyException Damaged() =>
-        new($"{_path} is damaged, and the data cannot be read without it; restore the file from a copy, or rebuild the node from its peers");
+        new($"{_path} is damaged, and the data cannot be read without it; restore the file from a copy; or, {Advice.Rejoin}");
 
     private sealed record Entry(uint Number, long Created, DataKey Key);
 }

@@ -1,11 +1,15 @@
+using Microsoft.Win32.SafeHandles;
+
 namespace RaftKv.Engine.Io;
 
 /// <summary>
-/// A file system that keeps all changes in memory and leaves the files below as they are. So a data directory can be opened in the same way
+/// A file system that keeps all changes aside and leaves the files below as they are. So a data directory can be opened in the same way
 /// as by a node, and stays unchanged. Thread-safe.
 /// </summary>
 /// <remarks>Invariant: the files below are opened for reading only (OverlayFileSystemTests).</remarks>
-public sealed class OverlayFileSystem(IFileSystem below) : IFileSystem
+/// <param name="below">The files that stay as they are.</param>
+/// <param name="scratch">An empty file for the changed pages, which the caller closes; null to keep them in memory.</param>
+public sealed class OverlayFileSystem(IFileSystem below, SafeFileHandle? scratch = null) : IFileSystem
 {
     private const int PageBytes = 4096;
 
@@ -14,6 +18,9 @@ public sealed class OverlayFileSystem(IFileSystem below) : IFileSystem
     // Files that were opened, created, renamed or deleted here; null for a deleted one.
     private readonly Dictionary<string, Node?> _nodes = [];
     private readonly HashSet<string> _created = [];
+    private readonly PageStore _pages = new(scratch);
+
+    public IFileSystem Below => below;
 
     public IFile Open(string path, OpenMode mode)
     {
@@ -27,7 +34,7 @@ public sealed class OverlayFileSystem(IFileSystem below) : IFileSystem
                 throw new FileNotFoundException($"The file {path} is missing.", path);
             if (_nodes.GetValueOrDefault(path) is not { } node)
                 _nodes[path] = node = exists ? new Node(path) : new Node(null);
-            return new File(node, node.Source is null ? null : below.OpenForReading(node.Source), _gate);
+            return new File(node, node.Source is null ? null : below.OpenForReading(node.Source), _pages, _gate);
         }
     }
 
@@ -104,7 +111,8 @@ public sealed class OverlayFileSystem(IFileSystem below) : IFileSystem
     {
         public string? Source => source;
 
-        public Dictionary<long, byte[]> Pages { get; } = [];
+        /// <summary>Slots of the changed pages in the <see cref="PageStore"/>.</summary>
+        public Dictionary<long, int> Pages { get; } = [];
 
         /// <summary>Length of the file; -1 for that of the file below.</summary>
         public long Length { get; set; } = source is null ? 0 : -1;
@@ -113,7 +121,7 @@ public sealed class OverlayFileSystem(IFileSystem below) : IFileSystem
         public long VisibleBelow { get; set; } = source is null ? 0 : long.MaxValue;
     }
 
-    private sealed class File(Node node, IFile? source, Lock gate) : IFile
+    private sealed class File(Node node, IFile? source, PageStore store, Lock gate) : IFile
     {
         public long Length => node.Length < 0 ? source!.Length : node.Length;
 
@@ -134,7 +142,7 @@ public sealed class OverlayFileSystem(IFileSystem below) : IFileSystem
                         continue;
                     var start = Math.Max(offset, page * PageBytes);
                     var end = Math.Min(offset + count, (page + 1) * PageBytes);
-                    changed.AsSpan((int)(start - (page * PageBytes)), (int)(end - start)).CopyTo(buffer[(int)(start - offset)..]);
+                    store.Read(changed, (int)(start - (page * PageBytes)), buffer[(int)(start - offset)..(int)(end - offset)]);
                 }
 
                 return count;
@@ -150,7 +158,7 @@ public sealed class OverlayFileSystem(IFileSystem below) : IFileSystem
                 {
                     var (page, at) = Math.DivRem(offset + done, PageBytes);
                     var length = (int)Math.Min(PageBytes - at, data.Length - done);
-                    data.Slice(done, length).CopyTo(PageOf(page).AsSpan((int)at));
+                    WritePage(page, (int)at, data.Slice(done, length));
                     done += length;
                 }
             }
@@ -167,7 +175,7 @@ public sealed class OverlayFileSystem(IFileSystem below) : IFileSystem
                 if (length < Length)
                 {
                     if (length % PageBytes != 0)
-                        PageOf(length / PageBytes).AsSpan((int)(length % PageBytes)).Clear();
+                        WritePage(length / PageBytes, (int)(length % PageBytes), new byte[PageBytes - (length % PageBytes)]);
                     foreach (var page in node.Pages.Keys.Where(p => p * PageBytes >= length).ToList())
                         node.Pages.Remove(page);
                     node.VisibleBelow = Math.Min(node.VisibleBelow, length);
@@ -189,16 +197,55 @@ public sealed class OverlayFileSystem(IFileSystem below) : IFileSystem
 
         public void Dispose() => source?.Dispose();
 
-        private byte[] PageOf(long page)
+        private void WritePage(long page, int at, ReadOnlySpan<byte> data)
         {
-            if (node.Pages.TryGetValue(page, out var content))
-                return content;
-            content = new byte[PageBytes];
+            if (node.Pages.TryGetValue(page, out var slot))
+            {
+                store.Write(slot, at, data);
+                return;
+            }
+
             var visible = (int)Math.Clamp(node.VisibleBelow - (page * PageBytes), 0, PageBytes);
-            if (visible > 0)
+            // The log fills its new segments with zeros.
+            if (visible == 0 && !data.ContainsAnyExcept((byte)0))
+                return;
+            var content = new byte[PageBytes];
+            if (visible > 0 && data.Length < PageBytes)
                 source!.Read(page * PageBytes, content.AsSpan(0, visible));
-            node.Pages.Add(page, content);
-            return content;
+            data.CopyTo(content.AsSpan(at));
+            node.Pages.Add(page, store.Add(content));
+        }
+    }
+
+    /// <summary>The changed pages of all files. A slot is never used again.</summary>
+    private sealed class PageStore(SafeFileHandle? file)
+    {
+        private readonly List<byte[]> _inMemory = [];
+        private int _count;
+
+        public int Add(byte[] content)
+        {
+            if (file is null)
+                _inMemory.Add(content);
+            else
+                Write(_count, 0, content);
+            return _count++;
+        }
+
+        public void Write(int slot, int at, ReadOnlySpan<byte> data)
+        {
+            if (file is null)
+                data.CopyTo(_inMemory[slot].AsSpan(at));
+            else
+                RandomAccess.Write(file, data, ((long)slot * PageBytes) + at);
+        }
+
+        public void Read(int slot, int at, Span<byte> into)
+        {
+            if (file is null)
+                _inMemory[slot].AsSpan(at, into.Length).CopyTo(into);
+            else if (RandomAccess.Read(file, into, ((long)slot * PageBytes) + at) != into.Length)
+                throw new IOException("The temporary file of the overlay is too short.");
         }
     }
 }

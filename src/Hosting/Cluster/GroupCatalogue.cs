@@ -242,7 +242,8 @@ public sealed class GroupCatalogue
         var held = await _catalogue.ListTenantsAsync(cancellationToken).Where(entry => entry.Record.Partitions.Any(p => p.Group == group))
             .ToListAsync(cancellationToken).ConfigureAwait(false);
         if (held.Select(entry => TenantDatabase.TenantOf(entry.Name)).FirstOrDefault(name => name != TenantRecord.Default) is { } tenant)
-            throw new GroupChangeException($"Group {group} was given up, so its partitions cannot move. First drop its tenants, such as {tenant}.");
+            throw new GroupChangeException(
+                $"Group {group} was given up, so its partitions cannot move. First back up and then drop its tenants, such as {tenant}.");
         // A group that was given up before the upgrade has no mark. If its replicas were moving, its transactions and moves wait for one.
         if (_catalogue.Executor.FeatureLevel >= DataGroup.LossLevel && !_catalogue.Executor.IsLostForGood(group))
         {
@@ -264,7 +265,7 @@ public sealed class GroupCatalogue
             // A database that was restored from another tenant can have several partitions.
             if ((await _tenants.Partitions.UsageOfAsync(database.Record, cancellationToken).ConfigureAwait(false)).Keys > 0)
                 throw new GroupChangeException($"The removal of group {group} would drop database {TenantDatabase.NumberOf(database.Name)} of "
-                    + "the default tenant, which has keys in other groups. First delete them.");
+                    + "the default tenant, which has keys in other groups. First back them up, and then delete them.");
             if (!await _tenants.Records.TryRemoveAsync(database.Name, database, new CatalogueUpdate(), cancellationToken).ConfigureAwait(false))
                 throw new GroupChangeException($"Group {group} was not removed, because one of its databases has changed. Repeat the request.");
         }

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
+using RaftKv.Consensus.Transport.Introductions;
 using RaftKv.Engine;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Settings;
@@ -14,9 +15,6 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
     /// <summary>Nanoseconds without a leader of the meta group after which the node asks other nodes for the current members.</summary>
     private const long LostAfter = 3_000_000_000;
 
-    private const string RejoinAdvice =
-        "it comes back, as a new member, with an empty directory and --join (Join); keep this directory until every group has a leader";
-
     /// <summary>Maximum time for which a start waits for silent members.</summary>
     private static readonly TimeSpan MaxStartDelay = TimeSpan.FromSeconds(3);
 
@@ -27,7 +25,7 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
     private readonly List<Member> _configuredMembers = [.. node.Runtime.Members.Members.Where(m => options.Members.Any(o => o.Name == m.Name))];
     private volatile IReadOnlySet<ulong>? _drained;
     private long _askAt = node.Runtime.Now + LostAfter;
-    private bool _hasSeenLeader;
+    private volatile bool _hasSeenLeader;
     private volatile bool _awaitsStop;
 
     /// <summary>Numbers of the members that should hold no replica; null until the members were read. Thread-safe.</summary>
@@ -36,6 +34,9 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
     /// <inheritdoc cref="NodeLifecycle.AwaitsStop"/>
     public bool AwaitsStop => _awaitsStop;
 
+    /// <summary>True if this process has been part of a cluster with a leader. Thread-safe.</summary>
+    public bool HasServed() => _hasSeenLeader || _runtime.Meta.Leader != 0;
+
     /// <summary>
     /// Stops a starting node whose data directory records its removal. If a minority of the members can serve a group, the node also asks the
     /// other members. Call it before the node accepts requests.
@@ -43,7 +44,7 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
     public async Task LeaveIfRemovedAsync()
     {
         if (RemovalMark.IsSet(node.Directory))
-            _runtime.Shutdown.Leave(RejoinAdvice);
+            _runtime.Shutdown.Leave(Advice.Rejoin);
         else if (node.CanAskAddresses && !node.Directory.IsNew && _runtime.Groups.Groups.Any(CanMinorityServe))
             // After a timeout or an error the node starts, and asks again while the meta group has no leader.
             await AskForRemovalAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -165,9 +166,9 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
         if (remembered.Matches(node))
             return await SendAsync(request with { Remembered = PeerMemory.Of(sender.Number, node) }).ConfigureAwait(false);
         // No member dials this address, so no handshake may ever stop the copy.
-        if (remembered.IsLaterThan(node) && sender.Number != _self && !_hasSeenLeader)
-            _runtime.Fail($"node {sender.Name} remembers a start of this node that is not in its data directory: the directory was restored from an "
-                + "older copy, or another process has used a copy of it; start it with an empty directory and --join (Join)");
+        if (remembered.IsLaterThan(node) && sender.Number != _self && !node.Starts.TryOutlive(sender.Number, remembered.Start))
+            _runtime.Fail($"node {sender.Name} remembers a start of this node that is not in its data directory: "
+                + HandshakeRules.ExplainOlderCopy(sender.Name));
         return null;
 
         Task<JoinAnswer?> SendAsync(JoinRequest ask) =>
@@ -210,7 +211,7 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
             }
             finally
             {
-                _runtime.Shutdown.Leave(RejoinAdvice);
+                _runtime.Shutdown.Leave(Advice.Rejoin);
             }
 
             return;

@@ -5,25 +5,22 @@ using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Groups.Replicas;
 using RaftKv.Consensus.Groups.Shards;
 using RaftKv.Consensus.Raft;
-using RaftKv.Consensus.Tenants;
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.State.Partitions;
-using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Faster;
 using RaftKv.Engine.Store.HybridLog;
 using RaftKv.Engine.Wal;
 using RaftKv.Engine.Wal.Log;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;
-using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting.Cluster;
 
-/// <summary>Makes a cluster of one node from a stopped node whose cluster has lost its majority forever. Steps:</summary>
+/// <summary>Makes a new cluster of one node from the survivor of a lost majority, or from a copy of a data directory. Steps:</summary>
 /// <remarks>
 /// 1. The data directory gets a new cluster id. From then on, the node refuses the other members.
 /// 2. The node runs without a network as the only voter of all groups, applies its whole log, and becomes the only member in the catalogue.
@@ -32,7 +29,8 @@ namespace RaftKv.Hosting.Cluster;
 /// <para>Invariant: new revisions and fencing tokens are greater than all that the lost majority can have given:
 /// <c>SurvivorRecoveryTests</c>.</para>
 /// <para>Invariant: the state replaces the log only if the saved state holds every entry of the log: <c>SurvivorRecoveryTests</c>.</para>
-/// <para>Invariant: after a crash between two steps, the same call completes the recovery: <c>SurvivorRecoveryTests</c>.</para>
+/// <para>Invariant: after a crash at any point, the same call completes the recovery: <c>SurvivorRecoveryTests</c>.</para>
+/// <para>Invariant: an inspection and a refusal change no file: <c>LaggingSurvivorTests</c>.</para>
 /// </remarks>
 internal sealed class SurvivorRecovery
 {
@@ -40,6 +38,7 @@ internal sealed class SurvivorRecovery
     private const int MaxRuns = 5;
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(30);
 
     private readonly IFileSystem _disk;
     private readonly RetryingFileSystem _files;
@@ -51,6 +50,8 @@ internal sealed class SurvivorRecovery
         (_disk, _files, _directory, _identity, _keys) = (disk, new(disk), directory, identity, keys);
 
     public string Name => _identity.Name;
+
+    private bool IsRehearsal => _disk is OverlayFileSystem;
 
     /// <summary>Opens the data directory of a stopped node. Changes nothing.</summary>
     /// <param name="directory">The data directory.</param>
@@ -66,9 +67,68 @@ internal sealed class SurvivorRecovery
             keys ?? new RaftKvOptions()));
     }
 
-    /// <summary>Describes the data that the node holds, and the groups that will begin empty. Changes no data.</summary>
+    /// <summary>Returns what a recovery would keep and lose. It rehearses step 2 on an overlay, so the directory stays as it is.</summary>
     /// <exception cref="RaftKvStartException">The node runs, or its directory cannot be used.</exception>
-    public SurvivorReport Inspect() => WithDirectory(directory =>
+    public async Task<SurvivorReport> InspectAsync(CancellationToken cancellationToken)
+    {
+        // A long log writes more than the memory holds, and the temporary directory can be in memory too.
+        using var changes = _disk is PhysicalFileSystem ? WithStartErrors(() => PhysicalFileSystem.CreateUnnamed(_directory)) : null;
+        var rehearsal = new SurvivorRecovery(new OverlayFileSystem(_disk, changes?.SafeFileHandle), _directory, _identity, _keys);
+        var logs = rehearsal.ReadLogs();
+        var (change, replicas) = await rehearsal.RunAloneAsync(CreateOptions(), logs, cancellationToken).ConfigureAwait(false);
+        var report = logs with
+        {
+            Lost = [.. replicas.Select(r => r.Group).Except(logs.Held.Select(h => h.Group)).Order()],
+            Missing = change.Plan.Missing,
+            Unclaimed = change.Plan.Unclaimed,
+        };
+        // No group lags on the only member.
+        return report with { Inconsistent = logs.Others.Count > 0 || report.HasLoss ? change.Plan.Inconsistent : [] };
+    }
+
+    /// <summary>Makes the node the only member of a new cluster. Returns the tenants that lack partitions.</summary>
+    /// <param name="acceptsLoss">False to refuse a recovery with <see cref="SurvivorReport.HasLoss"/>.</param>
+    /// <param name="cancellationToken">Interrupts the recovery.</param>
+    /// <exception cref="RaftKvStartException">The recovery is refused, the node runs, or its directory cannot be used.</exception>
+    public async Task<IReadOnlyList<string>> RunAsync(bool acceptsLoss, CancellationToken cancellationToken = default)
+    {
+        var report = await InspectAsync(cancellationToken).ConfigureAwait(false);
+        await CarryOutAsync(report, acceptsLoss, cancellationToken).ConfigureAwait(false);
+        return report.Incomplete;
+    }
+
+    /// <summary>Like <see cref="RunAsync"/>, for a caller that has just inspected the directory.</summary>
+    public async Task CarryOutAsync(SurvivorReport report, bool acceptsLoss, CancellationToken cancellationToken)
+    {
+        if (report.HasLoss && !acceptsLoss)
+            throw new RaftKvStartException($"node {Name} lacks whole partitions or their tenants, so nothing was changed: recover another survivor, "
+                + "restore a backup, or keep a copy of the directory and add --accept-loss");
+        var options = WithDirectory(directory =>
+        {
+            RecoveryMark.Set(_files, _directory);
+            directory.ChangeCluster(NodeStarter.RandomNumber());
+            return CreateOptions();
+        });
+        for (var run = 1; run <= MaxRuns; run++)
+        {
+            var (catalogue, replicas) = await RunAloneAsync(options, report, cancellationToken).ConfigureAwait(false);
+            if (WithDirectory(directory => TrySkipIndexes(directory, options, replicas) && TryComplete(directory, catalogue.Alone)))
+                return;
+        }
+
+        throw new RaftKvStartException(
+            $"the state of node {Name} could not be saved, perhaps because the disk is full: no data was lost, repeat the command");
+    }
+
+    private static bool TryComplete(DataDirectory directory, Membership alone)
+    {
+        if (!directory.Members.TryReplace(alone))
+            return false;
+        RecoveryMark.Clear(directory);
+        return true;
+    }
+
+    private SurvivorReport ReadLogs() => WithDirectory(directory =>
     {
         var options = new WalOptions { CreateIfMissing = false, Keys = directory.Keys };
         using var log = WriteAheadLog.Open(_files, directory.WalPath, options, NodeStarter.WalIdentityOf(directory.Identity));
@@ -83,38 +143,18 @@ internal sealed class SurvivorRecovery
         return new SurvivorReport(
             [.. directory.Members.Current.Members.Where(m => m.Number != _identity.Number).Select(m => m.Name)],
             [meta, .. held],
-            [.. groups.Select(g => g.Number).Except(held.Select(h => h.Group))]);
+            [.. groups.Select(g => g.Number).Except(held.Select(h => h.Group))])
+        {
+            WasInterrupted = RecoveryMark.IsInterrupted(directory),
+        };
     });
 
-    /// <summary>
-    /// Makes the node the only member of its cluster. Returns the tenants of which a partition was lost with its group, and begins empty.
-    /// </summary>
-    /// <exception cref="RaftKvStartException">The node runs, or its directory cannot be used.</exception>
-    public async Task<IReadOnlyList<string>> RunAsync(CancellationToken cancellationToken)
+    private RaftKvOptions CreateOptions() => new()
     {
-        var lost = Inspect().Lost.ToHashSet();
-        var members = WithDirectory(directory =>
-        {
-            RecoveryMark.Set(_files, _directory);
-            directory.ChangeCluster(NodeStarter.RandomNumber());
-            return directory.Members.Current;
-        });
-        var options = new RaftKvOptions
-        {
-            NodeName = Name, DataDirectory = _directory,
-            Members = [.. members.Members.Select(m => new RaftKvMember(m.Name, m.Address))],
-            KeyFile = _keys.KeyFile, MasterKey = _keys.MasterKey, KeySource = _keys.KeySource,
-        };
-        for (var run = 1; run <= MaxRuns; run++)
-        {
-            var (catalogue, replicas) = await RunAloneAsync(options, lost, cancellationToken).ConfigureAwait(false);
-            if (WithDirectory(directory => TrySkipIndexes(directory, options, catalogue, replicas) && directory.Members.TryReplace(catalogue.Alone)))
-                return [.. catalogue.Partitions.Where(p => lost.Contains(p.Route.Group)).Select(p => p.Tenant).Distinct()];
-        }
-
-        throw new RaftKvStartException(
-            $"the state of node {Name} could not be saved, perhaps because the disk is full: no data was lost, repeat the command");
-    }
+        NodeName = Name, DataDirectory = _directory,
+        Members = [.. MemberList.Peek(_files, _directory).Members.Select(m => new RaftKvMember(m.Name, m.Address))],
+        KeyFile = _keys.KeyFile, MasterKey = _keys.MasterKey, KeySource = _keys.KeySource,
+    };
 
     /// <summary>
     /// Refuses a node whose log begins behind the saved state of a group. Only the other nodes can send that state, and they refuse the node
@@ -134,20 +174,24 @@ internal sealed class SurvivorRecovery
     }
 
     private async Task<(CatalogueChange Catalogue, IReadOnlyList<ReplicaEnd> Replicas)> RunAloneAsync(
-        RaftKvOptions options, HashSet<uint> lost, CancellationToken cancellationToken)
+        RaftKvOptions options, SurvivorReport logs, CancellationToken cancellationToken)
     {
         try
         {
             var node = await NodeStarter.StartAsync(
-                options, _disk is IFileLocks ? _disk : _files, ProcessMemory.For(options), NullLoggerFactory.Instance, isAlone: true, canMove: false,
-                instruments: null, discovery: null, cancellationToken).ConfigureAwait(false);
+                options, _disk is PhysicalFileSystem ? _files : _disk, ProcessMemory.For(options), NullLoggerFactory.Instance, isAlone: true,
+                canMove: false, instruments: null, discovery: null, cancellationToken).ConfigureAwait(false);
             CatalogueChange catalogue;
             try
             {
-                catalogue = await ChangeCatalogueAsync(node, lost, options.RequestTimeout, cancellationToken).ConfigureAwait(false);
-                foreach (var shard in node.Runtime.Shards)
-                    shard.Inbox.Post(shard.Checkpoints.Request);
-                await node.Runtime.CheckpointAsync(Timeout.InfiniteTimeSpan).WaitAsync(cancellationToken).ConfigureAwait(false);
+                catalogue = await ChangeCatalogueAsync(node, [.. logs.Held.Select(h => h.Group)], RequestTimeout, cancellationToken)
+                    .ConfigureAwait(false);
+                if (!IsRehearsal)
+                {
+                    foreach (var shard in node.Runtime.Shards)
+                        shard.Inbox.Post(shard.Checkpoints.Request);
+                    await node.Runtime.CheckpointAsync(Timeout.InfiniteTimeSpan).WaitAsync(cancellationToken).ConfigureAwait(false);
+                }
             }
             finally
             {
@@ -197,7 +241,7 @@ internal sealed class SurvivorRecovery
     });
 
     /// <summary>The catalogue names this node as the only member, which holds all groups. Groups that were lost begin empty.</summary>
-    private async Task<CatalogueChange> ChangeCatalogueAsync(OpenNode node, HashSet<uint> lost, TimeSpan timeout, CancellationToken cancellationToken)
+    private async Task<CatalogueChange> ChangeCatalogueAsync(OpenNode node, HashSet<uint> held, TimeSpan timeout, CancellationToken cancellationToken)
     {
         var (runtime, self) = (node.Runtime, _identity.Number);
         await AwaitAppliedAsync(runtime, cancellationToken).ConfigureAwait(false);
@@ -208,8 +252,9 @@ internal sealed class SurvivorRecovery
         var alone = record with
         {
             Version = record.Version + 1,
-            Members = [.. record.Members.Where(m => m.Number == self).Select(m => m with { Drains = false })],
-            Left = [.. record.Left, .. record.Members.Where(m => m.Number != self)],
+            // The log can end with the removal of this node.
+            Members = [record.Members.Concat(MembersRecord.Of(runtime.Members).Members).First(m => m.Number == self) with { Drains = false }],
+            Left = [.. record.Left.Concat(record.Members).Where(m => m.Number != self)],
         };
         var map = (await catalogue.ReadAsync(CatalogueKeys.Groups, GroupMap.Read, cancellationToken).ConfigureAwait(false))?.Record ?? runtime.Groups;
         map = map.Version >= runtime.Groups.Version ? map : runtime.Groups;
@@ -217,25 +262,16 @@ internal sealed class SurvivorRecovery
         [
             .. map.Groups.Select(g => g with
             {
-                Replicas = [self], Former = [], Leader = 0, IsLost = false, FirstVoters = lost.Contains(g.Number) ? [self] : g.FirstVoters,
+                Replicas = [self], Former = [], Leader = 0, IsLost = false, FirstVoters = held.Contains(g.Number) ? g.FirstVoters : [self],
             }),
         ]);
-
-        // A group can lack partitions that the catalogue assigns to it: a lost group has none, and a replica can have
-        // been behind. Notes in the catalogue create them when the node runs again.
-        var partitions = new List<(string Tenant, PartitionRoute Route)> { (TenantRecord.Default, map.DefaultRoute) };
-        await foreach (var entry in catalogue.ListTenantsAsync(cancellationToken).ConfigureAwait(false))
-        {
-            var note = TenantChange.Of(entry.Name, entry.Record);
-            await catalogue.PutAsync(note.Key, note.Write(), WriteCondition.None, cancellationToken).ConfigureAwait(false);
-            partitions.AddRange(entry.Record.Partitions.Select(p => (entry.Name, p.Route)));
-        }
 
         var update = new CatalogueUpdate().Put(CatalogueKeys.Members, alone.Write()).Put(CatalogueKeys.Groups, map.Write());
         await catalogue.TryWriteAsync(update, cancellationToken).ConfigureAwait(false);
         await runtime.SetGroupsAsync(map).ConfigureAwait(false);
         await AwaitAppliedAsync(runtime, cancellationToken).ConfigureAwait(false);
-        return new CatalogueChange(alone.ToMembership(), partitions);
+        var repair = new SurvivorRepair(catalogue, new SurvivorGroups(runtime, timeout, cancellationToken));
+        return new CatalogueChange(alone.ToMembership(), await repair.RunAsync(held, cancellationToken).ConfigureAwait(false));
     }
 
     /// <summary>Waits until this node leads every group that it holds, and has applied all of its log.</summary>
@@ -260,7 +296,7 @@ internal sealed class SurvivorRecovery
     /// The next start finds a store that is ahead of its log, takes it for an installed snapshot, and starts the log
     /// there.
     /// </remarks>
-    private bool TrySkipIndexes(DataDirectory directory, RaftKvOptions options, CatalogueChange catalogue, IReadOnlyList<ReplicaEnd> replicas)
+    private bool TrySkipIndexes(DataDirectory directory, RaftKvOptions options, IReadOnlyList<ReplicaEnd> replicas)
     {
         var storeOptions = FasterStoreOptions.ForTools with
         {
@@ -276,16 +312,6 @@ internal sealed class SurvivorRecovery
             var machines = replicas.Select(r => (Replica: r, Machine: new StateMachine(stores[r.Store].Open(r.Group)))).ToList();
             if (machines.Exists(m => m.Machine.Applied.Index != m.Replica.LastIndex))
                 return false;
-            foreach (var (tenant, route) in catalogue.Partitions)
-            {
-                if (!machines.Exists(m => m.Replica.Group == route.Group && m.Machine.IsServed(route.Partition))
-                    && machines.Find(m =>
-                        m.Replica.Group != route.Group
-                            && m.Machine.State.Count(new Space(route.Partition, Keyspace.User)) > 0) is { Machine: not null } other)
-                    throw new RaftKvStartException(
-                        $"a partition of tenant {tenant} was moving from group {other.Replica.Group} to group {route.Group}, and node {Name} "
-                        + "has its keys in the first one only. They would be lost: recover another survivor, or keep this data directory");
-            }
 
             var next = RevisionClock.Above(machines.Max(m => m.Machine.MaxRevision), MonotonicClock.Current.UnixMilliseconds);
             foreach (var (replica, machine) in machines)
@@ -308,21 +334,9 @@ internal sealed class SurvivorRecovery
         }
     }
 
-    /// <summary>The new members, and the partitions of all tenants in the catalogue.</summary>
-    private sealed record CatalogueChange(Membership Alone, IReadOnlyList<(string Tenant, PartitionRoute Route)> Partitions);
+    /// <summary>The new members, and the new places of all partitions.</summary>
+    private sealed record CatalogueChange(Membership Alone, SurvivorPlan Plan);
 
     /// <summary>A replica, and the last entry of its log.</summary>
     private readonly record struct ReplicaEnd(int Store, uint Group, ulong Id, ulong LastIndex);
 }
-
-/// <summary>Data of a node that can become the only member of its cluster.</summary>
-/// <param name="Others">Names of the other members.</param>
-/// <param name="Held">Last log entries of the groups that the node holds, starting with group 0.</param>
-/// <param name="Lost">Data groups that the node does not hold.</param>
-internal sealed record SurvivorReport(IReadOnlyList<string> Others, IReadOnlyList<LogEnd> Held, IReadOnlyList<uint> Lost);
-
-/// <summary>
-/// Last entry of a group's log. The more complete of two replicas has the greater term, or the greater index in the same
-/// term.
-/// </summary>
-internal readonly record struct LogEnd(uint Group, ulong Term, ulong Index);

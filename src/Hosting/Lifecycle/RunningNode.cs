@@ -70,6 +70,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _scrubber = new Scrubber(new ScrubbedNode(open), node.Clock, isInMemory ? 0 : node.Options.ScrubRate, _logger);
         _timer = new RoundTimer(node.Clock, RunKeepers);
         _membership = new MembershipKeeper(node.Members, open, node.Options, _logger);
+        Runtime.Refusals.HasServed = _membership.HasServed;
         _refusedTenants = new RefusedTenants(node.Catalogue, Runtime);
         _readiness = new ReadinessKeeper(Open, () => DescribeReadiness().Explain(Describe()), _timer, firstReady, _logger);
         _singleStart = isInMemory ? null : new SingleNodeStart(node, open, _logger);
@@ -298,6 +299,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             _node.Backups.Registry,
             new GroupKeeper(_node.Groups, Open, _node.Routers, _logger),
             _membership,
+            new EmptyFounderKeeper(Runtime, _node.Catalogue, options),
             new ReplacementKeeper(_node.Members.Records, Open),
             new ZoneKeeper(_node.Groups, Runtime, Number, options),
             absences,

@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Transport;
+using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting.Settings;
 
@@ -129,8 +130,8 @@ internal static partial class NodeLog
     public static partial void OnlyCopyDamaged(ILogger logger, string damage, uint group);
 
     [LoggerMessage(25, LogLevel.Error,
-        "{damage}, and the node still needs it: the node runs on, but cannot start again. Stop it, and start it with an empty data directory "
-            + "and --join while the other nodes run")]
+        "{damage}, and the node still needs it: the node runs on, but cannot start again. Make a backup before you stop it. Then, "
+            + Advice.Rejoin)]
     public static partial void LogDamaged(ILogger logger, string damage);
 
     [LoggerMessage(29, LogLevel.Warning, "{damage} on the disk. Its content was restored, so no data is lost. If this repeats, replace the disk")]

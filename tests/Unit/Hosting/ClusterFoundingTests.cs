@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Tests.Harness;
@@ -92,9 +93,8 @@ public sealed class ClusterFoundingTests : IDisposable
             await using (var empty = await StartAsync(wiped, members))
             {
                 Assert.Contains(
-                    "with another data directory: check its path and mounts; if the data is lost, start it with an empty "
-                    + "directory and --join (Join), "
-                    + "which makes it a new member",
+                    "with another data directory: check its path and mounts. If you are replacing a lost cluster, stop its old member "
+                    + $"n{left + 1}. If only n{wiped + 1} has lost its data: {Advice.Rejoin}",
                     await empty.Failure.WaitAsync(Patience),
                     StringComparison.Ordinal);
                 Assert.False(remaining.IsReady || remaining.Failure.IsCompleted);
@@ -121,9 +121,8 @@ public sealed class ClusterFoundingTests : IDisposable
         {
             await using var empty = await StartAsync(0, [members[0]]);
             Assert.Contains(
-                "node 1 (n1) is known to node 2 (n2) with another data directory: check its path and mounts; if the data is "
-                + "lost, start it with an empty "
-                + "directory and --join (Join)",
+                "node 1 (n1) is known to node 2 (n2) with another data directory: check its path and mounts. If you are replacing a lost cluster, "
+                + $"stop its old member n2. If only n1 has lost its data: {Advice.Rejoin}",
                 await empty.Failure.WaitAsync(Patience), StringComparison.Ordinal);
         }
 

@@ -83,6 +83,9 @@ public sealed class ClusterSearchTests
         Assert.Equal(
             "x:1 and y:1 belong to different clusters",
             StateWith(new("x:1", new(Cluster: 1, Members: members)), new("y:1", new(Cluster: 3, Members: members))));
+        Assert.Equal(
+            "it joins the cluster",
+            StateWith(new("x:1", new(Cluster: 1, Members: members) { HasNoLeader = true }), new("y:1", new(Cluster: 3, Members: members))));
     }
 
     [Theory]

@@ -94,7 +94,7 @@ public sealed class DamagedLogStartTests
         DamageNewFrame(directory, static (groups, batch) => batch.AppendEntry(1, groups[1].LastIndex + 1, groups[1].Term, 0, 0, [1]));
         var before = DataDirectory.Identify(_files, directory)!.Cluster;
 
-        var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => SurvivorRecovery.Open(directory).RunAsync(CancellationToken.None));
+        var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => SurvivorRecovery.Open(directory).RunAsync(acceptsLoss: true));
         Assert.Equal(before, DataDirectory.Identify(_files, directory)!.Cluster);
         Assert.Matches("^node n1 has lost entries of group 1 that its store does not contain", refusal.Message);
     }

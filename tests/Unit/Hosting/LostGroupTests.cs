@@ -71,7 +71,7 @@ public sealed class LostGroupTests
         }
 
         await AssertRefusedAsync(directory, new() { Tenants = ["shop"], As = "rest" }, "the last backup with all its keys");
-        await AssertRefusedAsync(directory, new() { Tenants = ["shop"], At = before.Time, Replace = true }, "Drop the tenant");
+        await AssertRefusedAsync(directory, new() { Tenants = ["shop"], At = before.Time, Replace = true }, "Then drop the tenant");
         var rest = await _node.RestoreAsync(directory, new() { Tenants = ["shop"], As = "rest", At = after.Time });
         Assert.Equal(listed["shop"].Keys, rest.Tenants[0].Keys);
         Assert.Contains("lacks the keys", rest.Notices[0], StringComparison.Ordinal);
@@ -185,7 +185,7 @@ public sealed class LostGroupTests
         await GiveUpAsync(cluster);
         var position = (await feed.ReadAsync(0, end.Token)).Position;
 
-        await AssertRefusedAsync(directory, new() { Replace = replaces }, "Remove the group");
+        await AssertRefusedAsync(directory, new() { Replace = replaces }, "remove the group");
         await _node.Groups.RemoveAsync(1).WithPatience();
         await Wait.UntilAsync(() => _node.DefaultKeys.RouteOfPartition(0).Group == 2 && client.Executor.DefaultRoute.Group == 2);
         await Assert.ThrowsAsync<GroupChangeException>(() => _node.Groups.RemoveAsync(2));
@@ -221,8 +221,8 @@ public sealed class LostGroupTests
         await StopAsync(cluster);
         await GiveUpAsync(cluster);
 
-        await AssertRefusedAsync(directory, new(), "Remove the group");
-        await AssertRefusedAsync(directory, new() { Replace = true }, "Remove the group");
+        await AssertRefusedAsync(directory, new(), "remove the group");
+        await AssertRefusedAsync(directory, new() { Replace = true }, "remove the group");
         Assert.True((await _node.Groups.DescribeAsync(2)).IsGivenUp);
         await _node.Groups.RemoveAsync(2).WithPatience();
         await Wait.UntilAsync(() => _node.Describe().Groups.All(g => g.Id != 2));

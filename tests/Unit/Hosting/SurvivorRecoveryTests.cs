@@ -10,6 +10,7 @@ using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Harness.Io;
 using Xunit;
 using static RaftKv.Tests.Harness.Wait;
 
@@ -37,9 +38,9 @@ public sealed class SurvivorRecoveryTests
 
         var recovery = SurvivorRecovery.Open(cluster.DirectoryOf(0));
         var date = RevisionClock.At(Ambient.Time.GetUtcNow().ToUnixTimeMilliseconds());
-        Assert.Equal(["n2", "n3"], recovery.Inspect().Others);
+        Assert.Equal(["n2", "n3"], (await recovery.InspectAsync(default)).Others);
         Assert.Empty(await recovery.RunAsync(default).WithPatience());
-        Assert.Empty(recovery.Inspect().Others);
+        Assert.Empty((await recovery.InspectAsync(default)).Others);
 
         var survivor = await cluster.StartAsync(0);
         await survivor.FirstReady.WithPatience();
@@ -89,7 +90,7 @@ public sealed class SurvivorRecoveryTests
         await cluster[0].FirstReady.WithPatience();
         var members = Path.Combine(cluster.DirectoryOf(0), "members");
         File.SetLastWriteTimeUtc(members, DateTime.UnixEpoch);
-        Assert.Throws<RaftKvStartException>(SurvivorRecovery.Open(cluster.DirectoryOf(0)).Inspect);
+        await Assert.ThrowsAsync<RaftKvStartException>(() => SurvivorRecovery.Open(cluster.DirectoryOf(0)).InspectAsync(default));
         Assert.Equal(DateTime.UnixEpoch, File.GetLastWriteTimeUtc(members));
     }
 
@@ -116,13 +117,13 @@ public sealed class SurvivorRecoveryTests
             await cluster.StopAsync(i);
 
         var recovery = SurvivorRecovery.Open(cluster.DirectoryOf(0));
-        Assert.Equal(Enumerable.Range(1, 4).Select(g => (uint)g).Except(held), recovery.Inspect().Lost);
-        var emptied = await recovery.RunAsync(default).WithPatience();
+        Assert.Equal(Enumerable.Range(1, 4).Select(g => (uint)g).Except(held), (await recovery.InspectAsync(default)).Lost);
+        var emptied = await recovery.RunAsync(acceptsLoss: true).WithPatience();
         Assert.Equal(
             groups.Where(g => !held.Contains(g.Value)).Select(g => g.Key).Order(StringComparer.Ordinal),
             emptied.Where(t => t != "default").Order(StringComparer.Ordinal));
         // A crash before the last step has the same effect as this second run.
-        await recovery.RunAsync(default).WithPatience();
+        await recovery.RunAsync(acceptsLoss: true).WithPatience();
 
         var survivor = await cluster.StartAsync(0);
         await survivor.FirstReady.WithPatience();
@@ -137,7 +138,7 @@ public sealed class SurvivorRecoveryTests
     }
 
     [Fact]
-    public async Task A_partition_that_was_moving_to_another_group_stops_the_recovery()
+    public async Task A_partition_that_was_moving_to_another_group_stays_where_its_keys_are()
     {
         await using var cluster = new TestCluster(3);
         await cluster.StartAllAsync();
@@ -152,11 +153,34 @@ public sealed class SurvivorRecoveryTests
         for (var i = 2; i >= 0; i--)
             await cluster.StopAsync(i);
 
-        var refused = await Assert.ThrowsAsync<RaftKvStartException>(() =>
-            SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(default).WithPatience());
-        Assert.StartsWith(
-            $"a partition of tenant orders was moving from group {held.Group} to group {3 - held.Group}", refused.Message, StringComparison.Ordinal);
+        Assert.Empty(await SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(acceptsLoss: false).WithPatience());
+        Assert.Equal("2", (await (await cluster.StartAsync(0)).Tenants.Open("orders").GetAsync("o"))?.Text);
+    }
+
+    [Theory]
+    [InlineData("identity")]
+    [InlineData("groups")]
+    [InlineData("recovering")]
+    public async Task The_only_member_gets_a_new_id_and_does_not_start_before_its_recovery_is_complete(string failing)
+    {
+        await using var cluster = new TestCluster(1);
+        await (await cluster.StartAsync(0)).DefaultTenant.PutAsync("k", "v");
+        await cluster.StopAsync(0);
+        var (directory, files) = (cluster.DirectoryOf(0), new PhysicalFileSystem());
+        var before = DataDirectory.Identify(files, directory)!.Cluster;
+        var disk = new InterposedFileSystem(files) { BeforeWrite = Fail, BeforeDelete = Fail };
+        await Assert.ThrowsAsync<RaftKvStartException>(() => SurvivorRecovery.Open(directory, disk: disk).RunAsync(acceptsLoss: false));
         var halfRecovered = await Assert.ThrowsAsync<RaftKvStartException>(() => cluster.StartAsync(0));
         Assert.Contains("was interrupted: repeat 'raftkv recover'", halfRecovered.Message, StringComparison.Ordinal);
+
+        await SurvivorRecovery.Open(directory).RunAsync(acceptsLoss: false);
+        Assert.NotEqual(before, DataDirectory.Identify(files, directory)!.Cluster);
+        Assert.Equal("v", (await (await cluster.StartAsync(0)).DefaultTenant.GetAsync("k"))?.Text);
+
+        void Fail(string path)
+        {
+            if (Path.GetFileNameWithoutExtension(path) == failing && File.Exists(Path.Combine(directory, "recovering")))
+                throw new IOException("injected");
+        }
     }
 }

@@ -11,7 +11,8 @@ namespace RaftKv.Tests.Unit.Transport;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class CopiedNodeTests
 {
-    private const string WayOut = "start it with an empty directory and --join (Join), which makes it a new member";
+    private const string WayOut =
+        "if every group has a leader without this node, move its directory aside and start it with --join (Join), which makes it a new member";
     private readonly MemoryFiles _files = new();
 
     /// <summary>Node 2 of three: node 1 dials it, and it dials node 3.</summary>
@@ -77,7 +78,8 @@ public sealed class CopiedNodeTests
             witness.SetPeer(number, old.Port);
             Assert.Equal(
                 $"refused {peer}: node {peer} (n{peer}) remembers start 2 of node {number} (n{number}), which is not in the data directory "
-                    + $"of this process: the directory was restored from an older copy, or another process has used a copy of it; {WayOut}",
+                    + "of this process: the directory was restored from an older copy, or another process has used a copy of it. "
+                    + $"If the whole cluster was put back, stop n{peer}, which has newer data. Otherwise, {WayOut}",
                 await old.Handler.NextAsync());
             witness.Handler.ExpectNothingMore();
         }

@@ -16,8 +16,8 @@ public sealed class HandshakeTests
         await using var two = new TestNode(2, cluster: 7);
         TestNode.Start(one, two);
         await one.Handler.ExpectAsync("refused 2: node 1 (n1) and node 2 (n2) belong to different clusters, 0000000000000008 and "
-            + "0000000000000007: an address is wrong, or 'raftkv recover' has made a new cluster of one of them. After a recovery, keep the "
-            + "recovered cluster; stop the old member and start it with an empty directory and --join (Join), which makes it a new member");
+            + "0000000000000007: an address is wrong, or 'raftkv recover' has made a new cluster of one of them. Stop the node whose "
+            + "cluster you no longer use, and keep its directory; see docs/guide/worst-day.md");
         Assert.Contains(two.Logger.Lines, line =>
             line.StartsWith("Warning: refused 127.0.0.1:", StringComparison.Ordinal)
             && line.Contains("different clusters", StringComparison.Ordinal));
@@ -90,6 +90,23 @@ public sealed class HandshakeTests
         var apart = Assert.Throws<RefusalException>(() => one.CheckDialRequest(announce.Span, _ => true));
         Assert.Equal((null, "node 2 (n2) and node 1 (n1) know each other with other data directories: the cluster was founded twice"),
             (apart.OwnFault, apart.Message));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void The_request_of_an_earlier_cluster_does_not_affect_one_of_several_founders(bool isFinal)
+    {
+        var identity = new NodeIdentity(ClusterId.Founded(7, ulong.MaxValue), 1, "n1", 1000) { Founders = "n1,n2", IsFinal = isFinal };
+        var known = new TestNode.MemoryRegistry();
+        known.Check(1, "n1", 1001);
+        var (founder, old) = (Create(identity, new()), Create(new(7, 4, "n4", 4000) { Founders = "n1,n2" }, known));
+        using var request = old.CreateIntroduction(old.Own.Current, 1);
+        Assert.Null(Assert.Throws<RefusalException>(() => founder.CheckDialRequest(request.Span, number => number == 2)).OwnFault);
+        Assert.Equal(identity, founder.Own.Current);
+
+        static HandshakeRules Create(NodeIdentity self, TestNode.MemoryRegistry registry) =>
+            new(new OwnIdentity(self, (_, _) => { }), registry, new PeerVersions(), TestNode.NewStart(new MemoryFiles()));
     }
 
     /// <summary>Names of peers appear in log lines.</summary>

@@ -154,7 +154,7 @@ public sealed class DataDirectory : IDisposable
                 if (wasMember && request.Join is null)
                     throw new DataDirectoryException(
                         $"data directory {path} belongs to a node that was removed from its cluster, and creates no other one: start it with "
-                            + "--join (Join), or give an empty directory for a new cluster");
+                            + "--join (Join), or name another directory for a new cluster");
                 RemoveLeftovers(files, path, keepsMembers: wasMember);
             }
 
@@ -332,7 +332,7 @@ public sealed class DataDirectory : IDisposable
         if (stranger is not null)
             throw new DataDirectoryException(
                 $"directory {path} holds '{stranger}' but no file '{IdentityFile.Name}': it is no RaftKv data directory, or it was "
-                    + $"damaged; give an empty directory or restore the file");
+                    + $"damaged; name another directory or restore the file");
     }
 
     /// <summary>Checks the formats of all files before the first one is changed.</summary>
@@ -406,12 +406,12 @@ public sealed class DataDirectory : IDisposable
         {
             if (WriteAheadLog.IsEncrypted(files, Path.Combine(path, WalName)))
                 throw new DataDirectoryException(
-                    $"data directory {path} is encrypted, and its file '{KeyRing.Format.Name}' is missing: restore the file from a copy, or rebuild "
-                        + "the node from its peers");
+                    $"data directory {path} is encrypted, and its file '{KeyRing.Format.Name}' is missing: restore the file from a copy; or, "
+                        + Advice.Rejoin);
             if (request.MasterKey is { } unused)
                 throw new DataDirectoryException(
-                    $"data directory {path} is not encrypted, and the node was started with {unused.Source}: start it without a key, or with an "
-                        + "empty data directory that joins the cluster again");
+                    $"data directory {path} is not encrypted, and the node was started with {unused.Source}: start it without a key. "
+                        + $"To encrypt it: {Advice.Rejoin}");
             return null;
         }
 

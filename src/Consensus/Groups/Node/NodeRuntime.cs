@@ -197,6 +197,8 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
     /// <summary>Stops the node step by step.</summary>
     internal NodeShutdown Shutdown { get; }
 
+    internal PeerRefusals Refusals { get; } = new();
+
     /// <summary>Messages and questions to the other nodes.</summary>
     public PeerMessages Messages { get; }
 

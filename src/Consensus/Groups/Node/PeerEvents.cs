@@ -11,17 +11,18 @@ namespace RaftKv.Consensus.Groups.Node;
 /// <summary>Passes the frames and events of the transport to the shards, and stops a node that its peers refuse. Thread-safe.</summary>
 internal sealed class PeerEvents(NodeRuntime node, Shard[] shards, WallClocks wallClocks) : ITransportHandler
 {
-    private readonly PeerRefusals _refusals = new();
     private readonly ConcurrentDictionary<ulong, long> _disconnectedAt = [];
+
+    private bool IsOnlyVoter => node.Meta.Configuration.Voters is [_] && node.Meta.Leader == node.Configuration.Self;
 
     /// <inheritdoc cref="NodeRuntime.DisconnectedAt"/>
     public long? DisconnectedAt(ulong peer) => _disconnectedAt.TryGetValue(peer, out var time) ? time : null;
 
-    public void OnMembersChanged(Membership members) => _refusals.OnMembersChanged(members);
+    public void OnMembersChanged(Membership members) => node.Refusals.OnMembersChanged(members);
 
     public void OnConnected(ulong peer)
     {
-        _refusals.OnConnected(peer);
+        node.Refusals.OnConnected(peer);
         _disconnectedAt.TryRemove(peer, out _);
         PostToAllShards(new ShardEvent(ShardEventKind.PeerConnected, null, peer));
     }
@@ -55,7 +56,10 @@ internal sealed class PeerEvents(NodeRuntime node, Shard[] shards, WallClocks wa
 
     public void OnRefused(ulong peer, RefusalCode code, string reason)
     {
-        if (_refusals.RecordRefusal(peer, code, node.Members))
+        // The refusal comes from another life of the cluster if the member itself is connected, or if this node needs no member's vote.
+        if (code == RefusalCode.Replaced && (node.IsConnected(peer) || IsOnlyVoter))
+            return;
+        if (node.Refusals.RecordRefusal(peer, code, reason, node.Members))
             node.Fail($"{node.Members.NameOf(peer)} refuses this node: {reason}");
     }
 

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups.Replicas;
 using RaftKv.Consensus.Groups.Shards;
 using RaftKv.Consensus.Raft;
+using RaftKv.Engine;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Wal;
 using RaftKv.Engine.Wal.Log;
@@ -120,7 +121,7 @@ internal sealed class ReplicaSet(NodeConfiguration configuration, GroupList list
         if (!isRunning && replica.Halt is not null && log.Recovery.LeftOutDamage is { } damage
             && !shard.Context.Members.Members.Any(m => m.Number != configuration.Self && Map.Find(group)?.IsOn(m.Number) is not false))
             throw new InvalidDataException($"the write-ahead log is damaged: {damage}, and no other node has group {group}. "
-                + "Restore a backup, or a copy of this directory");
+                + $"What to do: {Advice.Restore}");
         replica.View.IsNew |= isRunning;
         shard.Add(replica);
         Publish(directory => directory.With(shard, replica.View));

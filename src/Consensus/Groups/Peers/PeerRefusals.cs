@@ -4,12 +4,23 @@ namespace RaftKv.Consensus.Groups.Peers;
 
 /// <summary>Counts the peers that refuse this node, and decides when the node must stop. Thread-safe.</summary>
 /// <remarks>
-/// Invariant: a node stops when a peer knows its data directory with another incarnation, or when the peers that accept
+/// Invariant: a starting node stops when a member knows its data directory with another incarnation. Any node stops when the members that accept
 /// it are no majority (ClusterFoundingTests).
+/// Invariant: the refusals of another cluster stop no node of a founded one (OtherLifeTests).
 /// </remarks>
 internal sealed class PeerRefusals
 {
     private readonly HashSet<ulong> _refusingPeers = [];
+    private volatile string? _strangersClaim;
+
+    /// <summary>Returns true if this node's identity is final.</summary>
+    public Func<bool> IsFounded { get; set; } = static () => false;
+
+    /// <summary>Returns true if this process has been part of a cluster with a leader.</summary>
+    public Func<bool> HasServed { get; set; } = static () => false;
+
+    /// <summary>The reason of a node that is no member, and knows this node with another data directory; null if there is none.</summary>
+    public string? StrangersClaim => _strangersClaim;
 
     /// <summary>Notes that a peer has accepted this node's connection.</summary>
     public void OnConnected(ulong peer)
@@ -26,19 +37,27 @@ internal sealed class PeerRefusals
     }
 
     /// <summary>Records that a peer refuses this node. True if the node must stop.</summary>
-    public bool RecordRefusal(ulong peer, RefusalCode code, Membership members)
+    public bool RecordRefusal(ulong peer, RefusalCode code, string reason, Membership members)
     {
+        if (members.Find(peer) is null)
+        {
+            if (code == RefusalCode.Incarnation)
+                _strangersClaim = reason;
+            return false;
+        }
+
+        // With these codes, another node runs at the member's address.
+        if (code == RefusalCode.Receiver || (code is RefusalCode.Cluster or RefusalCode.Members or RefusalCode.Groups && IsFounded()))
+            return false;
         bool isolated;
         lock (_refusingPeers)
         {
-            // With this code another node runs at the peer's address, so it does not count.
-            if (code != RefusalCode.Receiver)
-                _refusingPeers.Add(peer);
+            _refusingPeers.Add(peer);
             isolated = _refusingPeers.Count > members.Members.Count - members.Majority;
         }
 
-        // Any single peer is right about two reasons. With another incarnation, this data directory has forgotten its
-        // votes. If the identity is in use, it is a copy.
-        return code is RefusalCode.Incarnation or RefusalCode.InUse || isolated;
+        // A single member is right about two reasons. If the identity is in use, this data directory is a copy. With another incarnation, it has
+        // forgotten its votes, unless a working cluster has accepted it: then the member is of another life.
+        return code == RefusalCode.InUse || (code == RefusalCode.Incarnation && !HasServed()) || isolated;
     }
 }

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Raft;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 
 namespace RaftKv.Consensus.Groups.Replicas;
@@ -9,8 +10,7 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// </summary>
 internal static class Divergence
 {
-    private const string WayOut = "Start this node with an empty data directory and --join; "
-        + "keep the old directory, which may hold writes that the other nodes lack";
+    private const string WayOut = $"Keep the data directory, which may hold writes that the other nodes lack; {Advice.Rejoin}";
 
     /// <summary>The leader's log contradicts entries that are committed on this node.</summary>
     public static DivergenceException Of(uint group, in LogContradiction found, Membership members)

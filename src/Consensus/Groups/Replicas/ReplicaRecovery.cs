@@ -42,7 +42,7 @@ internal static class ReplicaRecovery
         if (isStateLost && (isOnlyVoter || context.Members.Members.Count == 1))
             throw new InvalidDataException($"the store holds group {group} up to entry {applied.Index}, "
                 + $"but the log begins after {recovered.StartIndex}: the entries between are lost, and no other node has them. "
-                + "Restore a backup, or a copy of this directory");
+                + $"What to do: {Advice.Restore}");
 
         if (!isStateLost && (applied.Index > recovered.LastIndex || TermAt(recovered, applied.Index) != applied.Term))
         {

@@ -1,3 +1,4 @@
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 
 namespace RaftKv.Consensus.Transport.Introductions;
@@ -11,13 +12,11 @@ namespace RaftKv.Consensus.Transport.Introductions;
 /// (StartRegistryTests, CopiedNodeTests).
 /// Invariant: while one of two nodes is provisional, they accept each other only with the same founders and the same
 /// number of groups (FoundingTests).
-/// Invariant: a single founder that has lost its data stops when a member that joined later asks to be dialled
+/// Invariant: a single founder that has lost its data learns of it when a member that joined later asks to be dialled
 /// (ClusterFoundingTests, HandshakeTests).
 /// </summary>
 internal sealed class HandshakeRules(OwnIdentity own, IPeerRegistry registry, PeerVersions versions, StartRegistry starts)
 {
-    private const string JoinAgain = "start it with an empty directory and --join (Join), which makes it a new member";
-
     // Longer lists of nodes are shortened in messages.
     private const int MaxListedBytes = 120;
 
@@ -94,8 +93,12 @@ internal sealed class HandshakeRules(OwnIdentity own, IPeerRegistry registry, Pe
     public HandshakeResult CheckDialRequest(ReadOnlySpan<byte> payload, Predicate<ulong> isPeer)
     {
         var introduction = Introduction.Read(payload);
-        RefuseIfForgotten(introduction);
-        var result = Read(introduction, own.Current);
+        RefuseIfForgotten(introduction, isPeer);
+        // A founder adopts nothing from the request, which can come from an earlier cluster. It dials the address in its own settings.
+        var self = own.Current;
+        var result = !self.IsFinal && introduction.Sender.IsFinal
+            ? new HandshakeResult(self, introduction.Sender) { Extensions = introduction.Extensions }
+            : Read(introduction, self);
         var other = result.Other;
         if (other.Number <= own.Current.Number)
             throw new RefusalException(RefusalCode.Malformed, $"node {other.Number} must dial node {own.Current.Number} itself");
@@ -105,11 +108,11 @@ internal sealed class HandshakeRules(OwnIdentity own, IPeerRegistry registry, Pe
     }
 
     /// <summary>
-    /// Detects that this founder has lost its data and founded the cluster again. A single founder dials no other
+    /// Detects that this founder may have lost its data and founded the cluster again. A single founder dials no other
     /// node, so only the members that joined later can tell: they ask to be dialled and remember another data
     /// directory.
     /// </summary>
-    private void RefuseIfForgotten(Introduction introduction)
+    private void RefuseIfForgotten(Introduction introduction, Predicate<ulong> isPeer)
     {
         var (self, other) = (own.Current, introduction.Sender);
         if (!self.IsFinal || !other.IsFinal || !ClusterId.HaveSameSettings(other.Cluster, self.Cluster)
@@ -122,6 +125,8 @@ internal sealed class HandshakeRules(OwnIdentity own, IPeerRegistry registry, Pe
         if (registry.Check(other.Number, other.Name, other.Incarnation, remember: false) == PeerCheck.OtherIncarnation)
             throw new RefusalException(RefusalCode.Cluster,
                 $"{other.DisplayName} and {self.DisplayName} know each other with other data directories: the cluster was founded twice");
+        if (self.FounderCount > 1 || isPeer(other.Number))
+            return;
         throw new RefusalException(RefusalCode.Cluster, OtherDirectory(self, other)) { Sender = other.Number, OwnFault = RefusalCode.Incarnation };
     }
 
@@ -134,6 +139,11 @@ internal sealed class HandshakeRules(OwnIdentity own, IPeerRegistry registry, Pe
     /// <summary>Writes the starts stored by <see cref="RememberStart"/>. No caller has to wait for it.</summary>
     public void SaveStarts() => starts.Save();
 
+    /// <summary>Returns causes and remedies for a directory that lacks a start which a peer remembers.</summary>
+    public static string ExplainOlderCopy(string peer) =>
+        "the directory was restored from an older copy, or another process has used a copy of it. If the whole cluster was put back, stop "
+            + $"{peer}, which has newer data. Otherwise, {Advice.Rejoin}";
+
     /// <summary>Creates the refusal of a node while another process with its identity is connected and answers.</summary>
     /// <param name="start">Its start.</param>
     /// <param name="holder">Extensions of the connected process.</param>
@@ -143,20 +153,22 @@ internal sealed class HandshakeRules(OwnIdentity own, IPeerRegistry registry, Pe
         new(
             start.Counter < holder.Start.Counter ? RefusalCode.Replaced : RefusalCode.InUse,
             $"{other.DisplayName} is already running{(holder.Address.Length == 0 ? "" : $", at {holder.Address}")}: "
-                + $"this is another process with a copy of its data directory; {JoinAgain}");
+                + $"this is another process with a copy of its data directory; {Advice.Rejoin}");
 
     /// <summary>
     /// Creates the refusal for a directory that lacks a start which the peer remembers. If the peer was connected to
-    /// this process before, another process has replaced it there, and this one stops only if most peers agree.
-    /// Otherwise this process uses an old copy, which has lost votes and acknowledgements, and stops at once.
+    /// this process before, or the cluster has gone on without that start, this process stops only if most peers agree.
+    /// Otherwise it uses an old copy, which has lost votes and acknowledgements, and stops at once.
     /// </summary>
     private RefusalException RestoredFromCopy(NodeIdentity self, NodeIdentity other, NodeStart remembered) => new(
         RefusalCode.Unknown,
         $"{other.DisplayName} remembers start {remembered.Counter} of {self.DisplayName}, which is not in the data directory of this process: "
-            + $"the directory was restored from an older copy, or another process has used a copy of it; {JoinAgain}")
+            + ExplainOlderCopy(other.Name))
     {
         Sender = other.Number,
-        OwnFault = versions.VersionOf(other.Number) is null ? RefusalCode.Incarnation : RefusalCode.Replaced,
+        OwnFault = starts.TryOutlive(other.Number, remembered) || versions.VersionOf(other.Number) is not null
+            ? RefusalCode.Replaced
+            : RefusalCode.Incarnation,
     };
 
     private HandshakeResult Read(ReadOnlySpan<byte> payload, NodeIdentity self) => Read(Introduction.Read(payload), self);
@@ -166,12 +178,12 @@ internal sealed class HandshakeRules(OwnIdentity own, IPeerRegistry registry, Pe
         var other = introduction.Sender;
         if (Disagreement(self, other) is var (code, sentence))
             throw new RefusalException(code, sentence) { Sender = other.Number };
-        if (other.Cluster != self.Cluster && other.IsFinal)
-            self = own.TryAdoptCluster(other.Cluster)
-                ?? throw new RefusalException(RefusalCode.Cluster, DifferentClusters(self, other)) { Sender = other.Number };
         if (introduction.Receiver != self.Number)
             throw new RefusalException(RefusalCode.Receiver,
                 $"node {introduction.Receiver} was expected at this address, {self.DisplayName} answered");
+        if (other.Cluster != self.Cluster && other.IsFinal)
+            self = own.TryAdoptCluster(other.Cluster)
+                ?? throw new RefusalException(RefusalCode.Cluster, DifferentClusters(self, other)) { Sender = other.Number };
         if (versions.RefusalOf(other.DisplayName, introduction.Extensions.Version) is { } tooOld)
             throw new RefusalException(RefusalCode.Level, tooOld);
         if (MissingKey(self, other, introduction.Extensions.Encryption) is { } missingKey)
@@ -222,10 +234,9 @@ internal sealed class HandshakeRules(OwnIdentity own, IPeerRegistry registry, Pe
     private static string DifferentClusters(NodeIdentity one, NodeIdentity two) =>
         $"{one.DisplayName} and {two.DisplayName} belong to different clusters, {one.Cluster:x16} and {two.Cluster:x16}: "
             + (ClusterId.HaveSameSettings(one.Cluster, two.Cluster)
-                ? "the cluster was founded twice with the same settings. Keep the cluster that has your data; stop the other member "
-                : "an address is wrong, or 'raftkv recover' has made a new cluster of one of them. After a recovery, keep the recovered "
-                    + "cluster; stop the old member ")
-            + $"and {JoinAgain}";
+                ? "the cluster was founded twice with the same settings. "
+                : "an address is wrong, or 'raftkv recover' has made a new cluster of one of them. ")
+            + $"Stop the node whose cluster you no longer use, and keep its directory; see {Advice.WorstDay}";
 
     private static string ClusterTitle(NodeIdentity node) =>
         node.ClusterName.Length == 0 ? "a cluster without a name" : $"the cluster named '{node.ClusterName}'";
@@ -233,7 +244,8 @@ internal sealed class HandshakeRules(OwnIdentity own, IPeerRegistry registry, Pe
     private static string Shortened(string nodes) => nodes.Length <= MaxListedBytes ? nodes : $"{nodes[..MaxListedBytes]}...";
 
     private static string OtherDirectory(NodeIdentity node, NodeIdentity by) =>
-        $"{node.DisplayName} is known to {by.DisplayName} with another data directory: check its path and mounts; if the data is lost, {JoinAgain}";
+        $"{node.DisplayName} is known to {by.DisplayName} with another data directory: check its path and mounts. If you are replacing a lost "
+            + $"cluster, stop its old member {by.Name}. If only {node.Name} has lost its data: {Advice.Rejoin}";
 
     /// <summary>Stores identity and version of the peer. Refuses it if it is known with another identity.</summary>
     private void Remember(HandshakeResult result)

@@ -88,6 +88,9 @@ public sealed partial class StateMachine : IDisposable
     /// <summary>True if requests for a partition must wait until a restore has replaced its data.</summary>
     public bool IsPaused(uint partition) => _partitions.FindAny(partition) is { IsPaused: true };
 
+    /// <summary>The partitions that the group serves, has released or is receiving.</summary>
+    public IEnumerable<Partition> KnownPartitions => _partitions.All.Values;
+
     public bool IsAnyPaused => _partitions.AnyPaused;
 
     /// <summary>

@@ -45,6 +45,9 @@ public sealed record PreparedTransaction(VoteId Vote, VoteId Transaction)
     /// <summary>Ranges into which no other request may write; null if there is none.</summary>
     internal RangeSet? Ranges { get; init; }
 
+    /// <summary>Returns this group's partitions that take part.</summary>
+    public IEnumerable<uint> ListPartitions() => Growth.Select(growth => growth.Partition);
+
     /// <summary>True if the home, or another group that this record names, meets a condition.</summary>
     public bool Involves(Func<uint, bool> isIncluded) => isIncluded(Transaction.Group) || Others.Any(vote => isIncluded(vote.Group));
 

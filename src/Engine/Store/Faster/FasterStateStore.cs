@@ -583,8 +583,7 @@ public sealed class FasterStateStore : IStateStore
         if (tail > LastAddress)
         {
             throw _device.Fail(new StoreFailedException(
-                $"{tail >> 40} TiB were written to the store's log, which has no addresses for more; "
-                + "start this node with an empty data directory and --join, so that its peers send the data again"));
+                $"{tail >> 40} TiB were written to the store's log, which has no addresses for more; {Advice.Rejoin}"));
         }
 
         Sweeper.OnEntryApplied();

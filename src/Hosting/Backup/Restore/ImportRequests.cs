@@ -105,7 +105,7 @@ internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeo
                 ? result
                 : throw new RestoreException(
                     route.Partition == 0 && result.Status == ResultStatus.ConditionFailed
-                        ? "The default tenant got keys meanwhile, or another restore has begun. Remove the keys and repeat the restore."
+                        ? "The default tenant got keys meanwhile, or another restore has begun. Look at its keys before you repeat the restore."
                         : $"Group {route.Group} has ended the restore of partition {route.Partition} ({result.Status}).");
         }
     }

@@ -70,7 +70,8 @@ internal static class RestorePlan
                 if (guards.Length > 1 && !KeyPartitioner.AreColocated(guard.Prefix, guard.Lock))
                     throw new RestoreException(
                         $"In the backup, tenant {source.Name} has a guard of '{PrintableText.OfKey(guard.Prefix)}' without the {{tag}} of its lock, "
-                        + $"which needs a single partition. The tenant has {guards.Length} now: drop it before the restore. Nothing was restored.");
+                        + $"which needs a single partition. The tenant has {guards.Length} now: restore it under another name, "
+                        + "or back it up and drop it first. Nothing was restored.");
                 ref var into = ref guards[target.IndexOf(hash)];
                 into = into.With(guard.Prefix, guard.Lock);
             }

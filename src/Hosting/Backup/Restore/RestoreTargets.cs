@@ -29,8 +29,8 @@ internal sealed class RestoreTargets(Catalogue catalogue, GroupRequests requests
     {
         if (groups.FirstOrDefault(requests.IsGivenUp) is > 0 and var lost)
             throw new RestoreException($"Tenant {name} has a partition in group {lost}, which was given up. "
-                + (name != TenantRecord.Default ? "Drop the tenant before the restore, or restore it"
-                    : "Remove the group before the restore, or restore the tenant")
+                + (name != TenantRecord.Default ? "Back up its remaining keys. Then drop the tenant before the restore, or restore it"
+                    : "If you need no keys from its last replica, remove the group before the restore, or restore the tenant")
                 + " under another name, with --as (RestoreOptions.As). Nothing was restored.");
     }
 
@@ -75,7 +75,7 @@ internal sealed class RestoreTargets(Catalogue catalogue, GroupRequests requests
                 "Another restore of the default tenant is under way, or was interrupted and is being removed. Repeat the command in half a minute.");
         throw new RestoreException(
             $"The default tenant has {keys} {(keys == 1 ? "key" : "keys")}{example}, and a restore replaces them only {OnRequest}. "
-            + "You can also remove them first (FLUSHALL), or restore the tenant under another name.");
+            + "To keep them, restore the tenant under another name.");
     }
 
     /// <summary>

@@ -72,6 +72,18 @@ internal sealed class ClusterSearch(Candidate self, int expected)
     public IReadOnlyList<string> AddressesToAsk(IReadOnlyList<string> resolved) =>
         [.. resolved.Union(_answered).Union(_former?.Addresses ?? []).Order(StringComparer.Ordinal)];
 
+    /// <summary>
+    /// Returns the replies of members. If some have a leader, it leaves out the clusters without one: old machines must not keep new nodes from
+    /// the successor of their cluster.
+    /// </summary>
+    public static List<SearchReply> SelectMembers(IEnumerable<SearchReply> replies)
+    {
+        var members = replies.Where(r => r.Answer is { Candidate: null }).ToList();
+        var working = members.Select(r => r.Answer!).Where(a => a is { Members: not null, HasNoLeader: false } or { IsFounder: true })
+            .Select(a => a.Cluster).ToHashSet();
+        return members.FindAll(r => working.Count == 0 || r.Answer!.Members is null || working.Contains(r.Answer.Cluster));
+    }
+
     /// <summary>Ends a round.</summary>
     /// <param name="resolved">Addresses of the name in this round.</param>
     /// <param name="replies">One reply for each of <see cref="AddressesToAsk"/>.</param>
@@ -80,11 +92,11 @@ internal sealed class ClusterSearch(Candidate self, int expected)
         _answered = [.. replies.Where(r => r.Answer is not null || r.IsBusy).Select(r => r.Address)];
         // Another cluster can have the address of a last member by now.
         bool IsWanted(SearchReply r) => _former is not { } known || r.Answer!.Cluster == known.Cluster || resolved.Contains(r.Address);
-        if (replies.Where(r => r.Answer is { Candidate: null } && IsWanted(r)).ToList() is [_, ..] members)
+        if (SelectMembers(replies.Where(r => r.Answer is not null && IsWanted(r))) is [_, ..] members)
             return ChooseMembers(members);
         if (_former is { } former)
             return new($"it was removed from the cluster of {string.Join(", ", former.Addresses)}, and waits for a member; "
-                + "to create a new cluster, start it with an empty data directory");
+                + "to create a new cluster, move its data directory aside");
         if (resolved.Count == 0)
             return new("the name has no address");
         if (replies.Where(r => r.Answer is null && (r.IsBusy || resolved.Contains(r.Address))).ToList() is [_, ..] silent)
@@ -119,7 +131,7 @@ internal sealed class ClusterSearch(Candidate self, int expected)
             return new($"node {other.Name} was given another cluster name or another number of groups");
         if (_awaited.Except(found.Select(c => c.Name)).ToList() is [_, ..] missing)
             return new($"it waits for {string.Join(", ", missing)}, which may have a cluster; "
-                + "if they are gone for good, start this node with an empty data directory");
+                + "if they are gone for good, move this node's data directory aside and start it again");
         if (!self.CanFound)
             return new($"it waits until the pods with the ordinals 0 to {expected - 1} have created the cluster");
         if (!found.Contains(self))

@@ -187,7 +187,7 @@ internal sealed class NodeDiscovery : ITransportHandler
         var asked = _search.AddressesToAsk(resolved).Select(address => AskAsync(address, request, security, cancellationToken));
         var replies = await Task.WhenAll(asked).ConfigureAwait(false);
         // An earlier version refuses every search, and names no members.
-        if (Array.Find(replies, r => r.Answer is { Refusal: not null, Members: not null }) is { } refused)
+        if (ClusterSearch.SelectMembers(replies).Find(r => r.Answer is { Refusal: not null, Members: not null }) is { } refused)
             throw ClusterJoin.Refused(_self.Name, refused.Address, refused.Answer!);
         return _search.Decide(resolved, replies);
     }

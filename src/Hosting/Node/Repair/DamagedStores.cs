@@ -28,7 +28,7 @@ internal sealed class DamagedStores(OpenNode open, IFileSystem files, ILogger lo
     {
         if (environment.IsAlone || directory.FindGroupWithoutOtherReplica(store) is not null)
             throw new StoreDamagedException(
-                $"{damage.Message}. No other node has this data, so nothing was changed: restore a backup, or a copy of the directory", damage);
+                $"{damage.Message}. No other node has this data, so nothing was changed: {Advice.Restore}", damage);
         Sometimes.Reached(Sometimes.StoreSetAside);
         var path = directory.StorePath(store);
         NodeLog.StoreSetAside(logger, damage.Message, path);

@@ -4,29 +4,41 @@ using RaftKv.Engine.Io;
 namespace RaftKv.Hosting.Node;
 
 /// <summary>
-/// The empty file <c>recovering</c>, which a data directory has from the start of <c>raftkv recover</c> until the node's next start. After half
-/// a recovery, the node could repeat revisions and fencing tokens of its lost cluster.
+/// The file <c>recovering</c>, which a data directory has during <c>raftkv recover</c>. After half a recovery, the node could repeat revisions and
+/// fencing tokens of its lost cluster. The file has one byte. Up to version 0.5 it was empty, and stayed until the node's next start.
 /// </summary>
 internal static class RecoveryMark
 {
     private const string Name = "recovering";
 
     /// <summary>Creates the mark; durable on return.</summary>
-    public static void Set(IFileSystem files, string directory) => AtomicFile.Replace(files, Path.Combine(directory, Name), []);
+    public static void Set(IFileSystem files, string directory) => AtomicFile.Replace(files, Path.Combine(directory, Name), [1]);
 
-    /// <summary>Removes the mark of a complete recovery, whose last step leaves one member.</summary>
+    /// <summary>True if a recovery has begun and not ended. One with an empty mark has ended if it has left one member.</summary>
+    public static bool IsInterrupted(DataDirectory directory) =>
+        AtomicFile.Peek(directory.Files, PathIn(directory), maxBytes: 1) is { } mark
+        && (mark.Length > 0 || directory.Members.Current.Members.Count > 1);
+
+    /// <summary>Ends a recovery; durable on return.</summary>
+    public static void Clear(DataDirectory directory)
+    {
+        RemovalMark.Clear(directory);
+        directory.Files.DeleteFile(PathIn(directory));
+        directory.Files.SyncDirectory(directory.FullPath);
+    }
+
+    /// <summary>Removes the empty mark of a complete recovery.</summary>
     /// <exception cref="DataDirectoryException">The recovery is not complete.</exception>
     public static void Check(IFileSystem files, DataDirectory directory)
     {
-        var path = Path.Combine(directory.FullPath, Name);
-        if (!files.FileExists(path))
+        if (!files.FileExists(PathIn(directory)))
             return;
-        if (directory.Members.Current.Members.Count > 1)
+        if (IsInterrupted(directory))
             throw new DataDirectoryException(
                 $"the recovery of data directory {directory.FullPath} was interrupted: repeat 'raftkv recover' with --only-survivor "
                     + directory.Identity.Name);
-        RemovalMark.Clear(directory);
-        files.DeleteFile(path);
-        files.SyncDirectory(directory.FullPath);
+        Clear(directory);
     }
+
+    private static string PathIn(DataDirectory directory) => Path.Combine(directory.FullPath, Name);
 }

@@ -27,11 +27,10 @@ namespace RaftKv.Hosting.Node;
 internal sealed class DirectoryInspection
 {
     /// <summary>Remedy for data that other nodes may have.</summary>
-    public const string FromPeers =
-        "if the other nodes run, start this one with an empty directory and --join. Keep this directory until the cluster is whole";
+    public const string FromPeers = $"{Advice.Rejoin}. Keep the old directory until the cluster is whole";
 
     /// <summary>Remedy for data that no other node has.</summary>
-    public const string FromBackup = "no other node has this data: restore a backup, or an earlier copy of the directory";
+    public const string FromBackup = $"no other node has this data: {Advice.Restore}";
 
     private readonly OverlayFileSystem _files;
     private readonly IFileSystem _disk;
@@ -84,7 +83,7 @@ internal sealed class DirectoryInspection
         if (!identity.IsFinal)
         {
             _report.Findings.Add(new("the node has never met its cluster, so the directory holds no data",
-                "start the node again, or delete the directory"));
+                "start the node again"));
             return;
         }
 

@@ -292,6 +292,8 @@ internal static class NodeStarter
                 environment.MakeDriver(directory.Stores),
                 loggers,
                 environment.Instruments);
+            runtime.Refusals.IsFounded = () => own.Current.IsFinal;
+            starts.HasServed = () => runtime.Refusals.HasServed();
             // Nothing can refuse the start any more: the port is bound, and the log and the stores are open.
             own.FinalizeAlone();
             if (log.Recovery.LeftOutDamage is { } leftOut)
@@ -545,7 +547,7 @@ internal static class NodeStarter
     internal static ulong RandomNumber() => BinaryPrimitives.ReadUInt64LittleEndian(Ambient.RandomBytes(sizeof(ulong))) | 1;
 
     /// <summary>Returns the locks for a disk's files. A disk in memory has its own.</summary>
-    internal static IFileLocks LocksOf(IFileSystem disk) => disk as IFileLocks ?? FileLocks.Instance;
+    internal static IFileLocks LocksOf(IFileSystem disk) => ((disk as OverlayFileSystem)?.Below ?? disk) as IFileLocks ?? FileLocks.Instance;
 
     private static long Nanoseconds(TimeSpan time) => time.Ticks * 100;
 

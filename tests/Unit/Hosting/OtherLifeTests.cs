@@ -1,0 +1,87 @@
+using RaftKv.Consensus.Transport;
+using RaftKv.Engine;
+using RaftKv.Hosting;
+using RaftKv.Tests.Harness;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Hosting;
+
+/// <summary>Machines of another life of a cluster return, and end none of its nodes.</summary>
+[Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
+public sealed class OtherLifeTests
+{
+    [Fact]
+    public async Task Old_machines_at_the_addresses_of_most_members_end_no_node()
+    {
+        await using var cluster = new TestCluster(3);
+        var old = await RunAndCopyAsync(cluster);
+        for (var i = 0; i < 3; i++)
+            Directory.Delete(cluster.DirectoryOf(i), recursive: true);
+        await cluster.StartAllAsync();
+        for (var i = 1; i < 3; i++)
+        {
+            await cluster.StopAsync(i);
+            old[i].PutBack();
+            await cluster.StartAsync(i);
+        }
+
+        Assert.False(await FailsAsync(cluster[0]));
+    }
+
+    [Fact]
+    public async Task A_newer_directory_ends_no_node_of_a_cluster_that_was_put_back_and_prevents_no_restart()
+    {
+        await using var cluster = new TestCluster(3);
+        var copies = await RunAndCopyAsync(cluster);
+        await RunAndCopyAsync(cluster);
+        for (var i = 1; i < 3; i++)
+        {
+            copies[i].PutBack();
+            await cluster.StartAsync(i);
+        }
+
+        await cluster[1].DefaultTenant.PutAsync("k", "v");
+        await Wait.UntilAsync(() => cluster[1].Runtime.Meta.Leader != 0 && cluster[2].Runtime.Meta.Leader != 0);
+        await cluster.StartAsync(0);
+        Assert.False(await FailsAsync(cluster[1]));
+        await cluster.StopAsync(1);
+        Assert.False(await FailsAsync(await cluster.StartAsync(1)));
+        Assert.Equal("v", (await cluster[2].DefaultTenant.GetAsync("k"))?.Text);
+        Assert.False(cluster[2].Runtime.IsConnected(1));
+    }
+
+    [Theory]
+    [InlineData("nothing", true)]
+    [InlineData("key", false)]
+    [InlineData("tenant", false)]
+    [InlineData("member", false)]
+    [InlineData("time", false)]
+    public async Task An_old_member_ends_only_the_start_of_an_empty_single_founder(string has, bool fails)
+    {
+        await using var cluster = new TestCluster(1);
+        var node = await cluster.StartAsync(0);
+        await node.FirstReady.WithPatience();
+        await (has switch
+        {
+            "key" => node.DefaultTenant.PutAsync("k", "v").AsTask(),
+            "tenant" => node.Tenants.CreateAsync("shop"),
+            "member" => cluster.JoinAsync("n2"),
+            "time" => FailsAsync(node, seconds: 11),
+            _ => Task.CompletedTask,
+        });
+        await Wait.UntilAsync(() => has != "member" || node.Runtime.Members.Members.Count == 2);
+        Assert.False(node.Runtime.Refusals.RecordRefusal(4, RefusalCode.Incarnation, "another directory", node.Runtime.Members));
+        Assert.Equal(fails, await FailsAsync(node));
+    }
+
+    private static async Task<DirectoryCopy[]> RunAndCopyAsync(TestCluster cluster)
+    {
+        await cluster.StartAllAsync();
+        await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StopAsync));
+        return [.. Enumerable.Range(0, 3).Select(i => new DirectoryCopy(cluster.DirectoryOf(i)))];
+    }
+
+    private static async Task<bool> FailsAsync(RaftKvNode node, int seconds = 4) =>
+        await Record.ExceptionAsync(() => node.Failure.WaitAsync(TimeSpan.FromSeconds(seconds), Ambient.Time)) is not TimeoutException;
+}

@@ -1,0 +1,63 @@
+using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Partitions;
+using RaftKv.Hosting.Cluster;
+using Xunit;
+using static RaftKv.Engine.State.Partitions.PartitionPhase;
+
+namespace RaftKv.Tests.Unit.Hosting;
+
+public sealed class SurvivorPlanTests
+{
+    private static readonly TenantRecord Shop = new() { Id = 1, InitialPartitionCount = 1, Partitions = [new(1, 1)] };
+    private static readonly SurvivorCatalogue Known = new(GroupMap.CreateFirst(2, 3)) { Tenants = [("shop", Shop)], LastPartition = 1 };
+
+    [Theory]
+    [InlineData(Exporting, 5, Importing, 1u, 0)]
+    [InlineData(Exporting, 5, Held, 2u, 0)]
+    [InlineData(Released, 5, Held, 2u, 0)]
+    [InlineData(Released, 5, Importing, 1u, 0)]
+    [InlineData(Released, 0, Importing, 1u, 1)]
+    public void A_moving_partition_gets_its_latest_whole_copy(PartitionPhase source, int keys, PartitionPhase target, uint group, int missing)
+    {
+        var plan = Plan(Known, Copy(1, 1, source, keys), Copy(2, 1, target));
+        Assert.Equal((group, missing), (Assert.Single(plan.Tenants).Record.Partitions[0].Group, plan.Missing.Count));
+        Assert.Empty(plan.Inconsistent);
+    }
+
+    [Theory]
+    [InlineData(5, Held, 2, 0)]
+    [InlineData(5, Importing, 1, 0)]
+    [InlineData(0, Importing, 2, 1)]
+    public void A_split_is_completed_or_taken_back(int keys, PartitionPhase secondHalf, int partitions, int missing)
+    {
+        var splitting = Known with { Moves = [new("shop", 1, 1, 0, 1, 1) { Halves = [new(2, 1, 1), new(3, 2, 1)] }] };
+        var plan = Plan(splitting, Copy(1, 1, Released, keys), Copy(1, 2, Held), Copy(2, 3, secondHalf));
+        Assert.Equal((partitions, missing), (Assert.Single(plan.Tenants).Record.Partitions.Count, plan.Missing.Count));
+        Assert.Equal(partitions > 1, plan.Inconsistent.Contains("shop"));
+    }
+
+    [Fact]
+    public void Keys_without_a_tenant_are_kept_unless_their_drop_is_recorded()
+    {
+        var dropping = Known with { Changes = [new("gone", 2, [new(2, 1)]) { IsDrop = true }] };
+        var plan = Plan(dropping, Copy(1, 1, Held), Copy(1, 2, Held), Copy(2, 3, Held), Copy(2, 4, Importing));
+        Assert.Equal(new("unclaimed-5", 2, 5), Assert.Single(plan.Unclaimed));
+        Assert.Equal(5u, plan.LastPartition);
+    }
+
+    [Fact]
+    public void The_databases_of_a_tenant_count_together()
+    {
+        var known = Known with { Tenants = [("default:0:3", Shop with { Partitions = [new(1, 2)] })] };
+        Assert.Equal(["default"], Plan(known, Copy(2, 1, Held)).Inconsistent);
+        Assert.Equal("default", Assert.Single(Plan(known).Missing).Tenant);
+    }
+
+    private static PartitionCopy Copy(uint group, uint number, PartitionPhase phase, int keys = 5) =>
+        new(new(group, number), new(phase, 3 - group, 7, Order: 9), keys, FeatureLevel.Current);
+
+    private static SurvivorPlan Plan(SurvivorCatalogue catalogue, params PartitionCopy[] copies) =>
+        new(catalogue, [Copy(1, 0, Held), .. copies], new HashSet<uint> { 0, 1, 2 }, []);
+}
