@@ -3,7 +3,6 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Groups.Replicas;
-using RaftKv.Consensus.Groups.Shards;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine;
