@@ -26,6 +26,7 @@ using RaftKv.Bench.Watch;
 var root = new RootCommand("RaftKv's measurements")
 {
     MemoryCommand.Create(),
+    ChainCommand.Create(),
     ElementsCommand.Create(),
     LoadCommand.Create(), LocksCommand.Create(), FailoverCommand.Create(), CurvesCommand.Create(), PeersCommand.Create(), CompareCommand.Create(),
         EmbeddedWorker.Create(), MicroCommand.Create(), RestoreCommand.Create(), RingCommand.Create(), ScaleCommand.Create(),

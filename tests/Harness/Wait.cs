@@ -43,5 +43,9 @@ public static class Wait
     /// <summary>Pauses a loop that does more than check a condition.</summary>
     public static Task PauseAsync() => Task.Delay(Pause, Ambient.Time);
 
+    /// <summary>Lets simulated time pass.</summary>
+    public static Task SimulatedAsync(TimeSpan time, CancellationToken cancellationToken) =>
+        Task.Delay(time, Ambient.Simulator?.Time ?? throw new InvalidOperationException("the test runs in real time"), cancellationToken);
+
     private static TimeoutException Never(string text) => new($"never true: {text}");
 }

@@ -1,7 +1,7 @@
 using System.Runtime.InteropServices;
 using RaftKv.Engine.Encryption;
-using RaftKv.Engine.Io;
 using RaftKv.Engine.State.Commands.Queues;
+using RaftKv.Hosting.Backup;
 
 namespace RaftKv.Hosting.Export;
 
@@ -61,7 +61,7 @@ internal sealed class ElementSpool(Func<Stream>? createFile = null) : IElementSp
     private void AddPiece(ReadOnlySpan<byte> piece)
     {
         if (Length + piece.Length > MaxMemory)
-            _file ??= createFile?.Invoke() ?? PhysicalFileSystem.CreateUnnamed(null);
+            _file ??= createFile?.Invoke() ?? new BufferedStream(new TemporaryFile(TemporaryFile.DirectoriesAfter(null)));
         var stream = _file ?? _memory;
         stream.Write(MemoryMarshal.AsBytes<int>([piece.Length]));
         stream.Write(_file is null ? piece : Encrypt(piece));

@@ -20,9 +20,8 @@ internal static class TenantExport
         BackupChoice choice, MasterKey? master, Stream destination, ExportOptions options, CancellationToken cancellationToken)
     {
         using var backup = await choice.OpenAsync(master, cancellationToken).ConfigureAwait(false);
-        return await BackupPipe.RunAsync(
-            (into, token) => backup.CopyToAsync(into, [options.Tenant], token),
-            from => RunAsync(from, null, destination, options, cancellationToken)).ConfigureAwait(false);
+        return await backup.RestoreAsync([options.Tenant], from => RunAsync(from, null, destination, options, cancellationToken))
+            .ConfigureAwait(false);
     }
 
     public static async Task<ExportReport> RunAsync(

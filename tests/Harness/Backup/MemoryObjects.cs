@@ -10,6 +10,10 @@ internal sealed class MemoryObjects : IObjectClient
 {
     private const int PageSize = 3;
 
+    private long _bytesRead;
+
+    public long BytesRead => Interlocked.Read(ref _bytesRead);
+
     public BackupStore Store => new MemoryBackupStore(this);
 
     public ConcurrentDictionary<string, byte[]> Objects { get; } = [];
@@ -43,6 +47,7 @@ internal sealed class MemoryObjects : IObjectClient
     {
         await AdmitAsync(cancellationToken);
         (Objects.GetValueOrDefault(key) ?? throw Refusal(404, "NoSuchKey")).AsMemory((int)offset, into.Length).CopyTo(into);
+        Interlocked.Add(ref _bytesRead, into.Length);
         AfterRequest?.Invoke();
     }
 

@@ -53,8 +53,12 @@ public class BackupChainProperties
         {
             Assert.Null(moment.Problem);
             using var chain = directory.OpenAsync(moment, master, CancellationToken.None).Result;
-            var merged = chain.CopyToAsync(Stream.Null, [], null, CancellationToken.None).Result;
-            Assert.Equal(full.Tenants.Select(t => (t.Name, t.Records, t.Digest)), merged.Tenants.Select(t => (t.Name, t.Records, t.Digest)));
+            using var compared = directory.OpenAsync(moment, master, CancellationToken.None).Result;
+            chain.Space = compared.Space = new(() => new MemoryStream(), null, 500 << random.Below(12));
+            string[] tenants = random.Below(3) switch { 0 => ["orders"], 1 => ["default"], _ => [] };
+            var merged = chain.CopyToAsync(Stream.Null, tenants, null, CancellationToken.None).Result;
+            Assert.Equal(full.Tenants.Where(t => tenants is [] || t.Name == tenants[0]), merged.Tenants);
+            Assert.All(compared.CompareAsync(CancellationToken.None).Result, Assert.Null);
         }
     }
 

@@ -3,10 +3,17 @@ using RaftKv.Hosting.Backup;
 
 namespace RaftKv.AspNetCore.Http;
 
-/// <summary>The body of a long upload. A client that sends nothing for a minute has stopped: its restore must not last for ever.</summary>
-internal sealed class PatientStream(Stream body) : Stream
+/// <summary>
+/// The body of a long upload. A client that neither sends nor asks for the progress for a minute has stopped: its restore must not last for ever.
+/// </summary>
+internal sealed class PatientStream(Stream body, TimeProvider clock) : Stream
 {
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
+
+    private readonly Lock _gate = new();
+
+    // Ends the current read; null between two reads.
+    private CancellationTokenSource? _late;
 
     public override bool CanRead => true;
 
@@ -22,13 +29,22 @@ internal sealed class PatientStream(Stream body) : Stream
         set => throw new NotSupportedException("the stream cannot seek");
     }
 
+    /// <summary>Gives a waiting read its whole time again. Thread-safe.</summary>
+    public void Prolong()
+    {
+        lock (_gate)
+            _late?.CancelAfter(Patience);
+    }
+
     public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
     {
-        using var late = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        late.CancelAfter(Patience);
+        using var late = new CancellationTokenSource(Patience, clock);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(late.Token, cancellationToken);
+        lock (_gate)
+            _late = late;
         try
         {
-            return await body.ReadAsync(buffer, late.Token);
+            return await body.ReadAsync(buffer, either.Token);
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
@@ -37,6 +53,11 @@ internal sealed class PatientStream(Stream body) : Stream
         catch (IOException e)
         {
             throw new RestoreException($"The connection of the client has ended: {e.Message.TrimEnd('.')}. Nothing was restored.");
+        }
+        finally
+        {
+            lock (_gate)
+                _late = null;
         }
     }
 

@@ -19,6 +19,7 @@ internal sealed class RestoreApi(RestoreBackup restore)
     private const int MaxKept = 16;
 
     private readonly ConcurrentDictionary<string, RestoreStatus> _restores = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, PatientStream> _uploads = new(StringComparer.Ordinal);
     private readonly ConcurrentQueue<string> _order = new();
 
     public void Map(IEndpointRouteBuilder app)
@@ -37,10 +38,17 @@ internal sealed class RestoreApi(RestoreBackup restore)
                     new("id", typeof(string), "Any name for getRestore, such as a GUID."),
                 ],
             });
-        app.MapGet("/v1/restores/{id}", (HttpContext context, string id) => ApiResponse.WriteAsync(context, () => Task.FromResult(
-            _restores.TryGetValue(id, out var status) ? ApiResponse.Ok(status)
-                : throw new ProblemException(ProblemCode.UnknownPath, "This node knows no restore with this id."))))
+        app.MapGet("/v1/restores/{id}", (HttpContext context, string id) => ApiResponse.WriteAsync(context, () => Task.FromResult(Poll(id))))
             .WithMetadata(new RouteDescription("getRestore", "Returns the progress of a restore.", typeof(RestoreStatus)));
+    }
+
+    private (int Status, byte[] Body) Poll(string id)
+    {
+        // A client that passes on the bytes of a pipe cannot add signs of life to them.
+        if (_uploads.TryGetValue(id, out var upload))
+            upload.Prolong();
+        return _restores.TryGetValue(id, out var status) ? ApiResponse.Ok(status)
+            : throw new ProblemException(ProblemCode.UnknownPath, "This node knows no restore with this id.");
     }
 
     private async Task<(int Status, byte[] Body)> RestoreAsync(HttpContext context)
@@ -53,13 +61,13 @@ internal sealed class RestoreApi(RestoreBackup restore)
             rate.MinDataRate = null;
         var id = query["id"].ToString();
         Report(id, new RestoreStatus());
+        using var body = _uploads[id] = new PatientStream(context.Request.Body, TimeProvider.System);
         try
         {
             if (query["as"] is not ([] or [{ Length: > 0 }]))
                 IgnoredInput.Warn(context, "The parameter 'as' is empty or occurs twice.");
             if (ApiResponse.IsTrue(context, "replace"))
                 IgnoredInput.RequireNone(context);
-            using var body = new PatientStream(context.Request.Body);
             var report = await ApiResponse.WaitAsync(context, cancellation => restore(
                 body,
                 new RestoreOptions
@@ -79,6 +87,10 @@ internal sealed class RestoreApi(RestoreBackup restore)
             // A client that still sends the backup learns the reason here: its connection may break before it reads the response.
             Report(id, new RestoreStatus { Problem = Problem.Of(e).Detail });
             throw;
+        }
+        finally
+        {
+            _uploads.TryRemove(new(id, body));
         }
     }
 

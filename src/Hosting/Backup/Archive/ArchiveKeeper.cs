@@ -17,7 +17,7 @@ namespace RaftKv.Hosting.Backup;
 internal sealed partial class ArchiveKeeper(
     ArchiveOptions options, BackupPlaces places, string node, ClusterBackup backup, ILogger logger, IBackupRegistry? registry = null)
 {
-    /// <summary>Maximum number of increments after a full backup: a day with the default interval. A restore opens all of their files.</summary>
+    /// <summary>Maximum number of increments after a full backup: a day with the default interval. A restore reads all of their files.</summary>
     public const int MaxIncrements = 1_440;
 
     /// <summary>Increments of a small archive can be this long before a new full backup is due.</summary>

@@ -1,3 +1,5 @@
+using System.Collections.Immutable;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 
@@ -43,7 +45,7 @@ internal sealed class BackupDirectory
     {
         var known = Backups.Where(b => b is { Version: not null, Problem: null }).ToDictionary(b => b.File);
         var (backups, named) = (new List<StoredBackup>(), new HashSet<BackupName>());
-        foreach (var files in (await Place.ListAsync(cancellationToken).ConfigureAwait(false)).Chunk(BackupChain.ParallelOpens))
+        foreach (var files in (await Place.ListAsync(cancellationToken).ConfigureAwait(false)).Chunk(FileSequence.ParallelFiles))
             backups.AddRange((await Task.WhenAll(files.Select(FindAsync)).ConfigureAwait(false)).OfType<StoredBackup>());
         return With(backups);
 
@@ -62,9 +64,18 @@ internal sealed class BackupDirectory
     {
         var verified = new List<StoredBackup>();
         var (before, all) = (0L, Backups.Sum(b => b.Length));
+        var tenants = ImmutableList<string>.Empty;
+        using var files = new FileSequence(Place, Backups.Where(b => b.Header is not null).Select(b => b.File));
         foreach (var backup in Backups)
         {
-            verified.Add(await VerifyAsync(backup, master, at => report(before + at, all), cancellationToken).ConfigureAwait(false));
+            var found = await VerifyAsync(backup, files.OpenNext, master, at => report(before + at, all), cancellationToken).ConfigureAwait(false);
+            if (found.Summary is { } summary)
+            {
+                tenants = ShareNames(tenants, [.. summary.Tenants.Select(t => t.Name).Where(name => !TenantDatabase.IsName(name))]);
+                found = found with { Summary = null, Tenants = tenants };
+            }
+
+            verified.Add(found);
             before += backup.Length;
         }
 
@@ -72,29 +83,8 @@ internal sealed class BackupDirectory
     }
 
     /// <summary>Reads all of a backup. Returns it with its totals, or with the problem.</summary>
-    public async Task<StoredBackup> VerifyAsync(
-        StoredBackup backup, MasterKey? master, Action<long>? progress, CancellationToken cancellationToken)
-    {
-        if (backup.Header is null)
-            return backup;
-        try
-        {
-            using var stream = Place.OpenRead(backup.File);
-            using var reader = await BackupReader.OpenAsync(stream, backup.Name, master, cancellationToken).ConfigureAwait(false);
-            while (await reader.ReadAsync(cancellationToken).ConfigureAwait(false))
-                progress?.Invoke(stream.Position);
-            return backup with
-            {
-                Summary = reader.Summary,
-                HasDigests = reader.Tenants.SelectMany(t => t.Partitions).All(p => p.Digest is not null),
-                HasLargeCollections = reader.HasLargeCollections,
-            };
-        }
-        catch (Exception e) when (IsProblemOfFile(e))
-        {
-            return backup with { Problem = e.Message.TrimEnd('.') };
-        }
-    }
+    public Task<StoredBackup> VerifyAsync(StoredBackup backup, MasterKey? master, Action<long>? progress, CancellationToken cancellationToken) =>
+        VerifyAsync(backup, () => Place.OpenRead(backup.File), master, progress, cancellationToken);
 
     /// <summary>
     /// Merges the increments of verified backups, and compares each moment with the keys that the cluster had. Returns the directory with what was
@@ -115,7 +105,7 @@ internal sealed class BackupDirectory
                 foreach (var (backup, difference) in last.Chain.Zip(found).Where(f => f.Second is not null))
                     differences[backup.Header!.Id] = difference!;
             }
-            catch (Exception e) when (IsProblemOfFile(e))
+            catch (Exception e) when (StoredBackup.IsProblemOfFile(e))
             {
                 differences[last.Header.Id] = e.Message.TrimEnd('.');
             }
@@ -137,18 +127,64 @@ internal sealed class BackupDirectory
     public Task<BackupChain> OpenAsync(BackupMoment moment, MasterKey? master, CancellationToken cancellationToken) =>
         BackupChain.OpenAsync(Place, moment.Chain, master, cancellationToken);
 
-    /// <summary>Reads the tenants of a backup, without their records.</summary>
-    /// <exception cref="InvalidDataException">The backup is damaged.</exception>
-    /// <exception cref="IOException">The file cannot be read, or its key is missing or wrong.</exception>
-    public async Task<IReadOnlyList<BackupTenant>> ReadTenantsAsync(StoredBackup backup, MasterKey? master, CancellationToken cancellationToken)
+    /// <summary>Returns the first moment whose tenants meet a condition; null if there is none. Reads no records.</summary>
+    /// <exception cref="InvalidDataException">A backup is damaged.</exception>
+    /// <exception cref="IOException">A file cannot be read, or its key is missing or wrong.</exception>
+    public async Task<BackupMoment?> FindByTenantsAsync(
+        IReadOnlyList<BackupMoment> moments, Func<IReadOnlyList<BackupTenant>, bool> fits, MasterKey? master, CancellationToken cancellationToken)
     {
-        using var stream = Place.OpenRead(backup.File);
-        using var reader = await BackupReader.OpenAsync(stream, backup.Name, master, cancellationToken).ConfigureAwait(false);
-        return reader.Tenants;
+        // The tenants take about as many bytes as in the file before.
+        var expected = 0L;
+        using var files = new FileSequence(Place, moments.Select(m => m.Backup.File), _ => expected);
+        foreach (var moment in moments)
+        {
+            using var stream = files.OpenNext();
+            using var reader = await BackupReader.OpenAsync(stream, moment.Backup.Name, master, cancellationToken).ConfigureAwait(false);
+            if (fits(reader.Tenants))
+                return moment;
+            expected = 2 * stream.Position;
+        }
+
+        return null;
     }
 
-    private static bool IsProblemOfFile(Exception e) =>
-        e is (IOException and not BackupStoreException) or InvalidDataException or UnauthorizedAccessException;
+    private static async Task<StoredBackup> VerifyAsync(
+        StoredBackup backup, Func<Stream> open, MasterKey? master, Action<long>? progress, CancellationToken cancellationToken)
+    {
+        if (backup.Header is null)
+            return backup;
+        try
+        {
+            using var stream = open();
+            using var reader = await BackupReader.OpenAsync(stream, backup.Name, master, cancellationToken).ConfigureAwait(false);
+            while (await reader.ReadAsync(cancellationToken).ConfigureAwait(false))
+                progress?.Invoke(stream.Position);
+            return backup with
+            {
+                Summary = reader.Summary,
+                HasDigests = reader.Tenants.SelectMany(t => t.Partitions).All(p => p.Digest is not null),
+                HasLargeCollections = reader.HasLargeCollections,
+            };
+        }
+        catch (Exception e) when (StoredBackup.IsProblemOfFile(e))
+        {
+            return backup with { Problem = e.Message.TrimEnd('.') };
+        }
+    }
+
+    /// <summary>Returns a list that shares its unchanged parts with an earlier one. Thousands of files can have thousands of tenants.</summary>
+    private static ImmutableList<string> ShareNames(ImmutableList<string> earlier, List<string> names)
+    {
+        var present = names.ToHashSet();
+        var shared = earlier.RemoveAll(name => !present.Contains(name));
+        for (var i = 0; i < names.Count; i++)
+        {
+            if (i == shared.Count || shared[i] != names[i])
+                shared = shared.Insert(i, names[i]);
+        }
+
+        return shared.RemoveRange(names.Count, shared.Count - names.Count);
+    }
 
     private async Task<bool> LooksLikeBackupAsync(ListedFile file, CancellationToken cancellationToken)
     {
@@ -158,7 +194,7 @@ internal sealed class BackupDirectory
             var start = new byte[FileFormat.HeadBytes];
             return await stream.ReadAsync(start, cancellationToken).ConfigureAwait(false) == start.Length && BackupFormat.IsBackup(start);
         }
-        catch (Exception e) when (IsProblemOfFile(e))
+        catch (Exception e) when (StoredBackup.IsProblemOfFile(e))
         {
             // A file that this user may not read can be a renamed backup.
             return e is AccessDeniedException or UnauthorizedAccessException;
@@ -169,11 +205,11 @@ internal sealed class BackupDirectory
     {
         try
         {
-            using var stream = Place.OpenRead(file, BackupChain.ParallelOpens);
+            using var stream = Place.OpenRead(file);
             using var reader = await PieceReader.OpenAsync(stream, file.Name, cancellationToken).ConfigureAwait(false);
             return new(Place.PathOf(file.Name), stream.Length, reader.Header, null) { Version = file.Version };
         }
-        catch (Exception e) when (IsProblemOfFile(e))
+        catch (Exception e) when (StoredBackup.IsProblemOfFile(e))
         {
             return new(Place.PathOf(file.Name), 0, null, e.Message.TrimEnd('.'));
         }
@@ -243,8 +279,11 @@ internal sealed record StoredBackup(string Path, long Length, BackupHeader? Head
 
     public ListedFile File => new(Name, Length, Version);
 
-    /// <summary>Totals, if all of the backup was read.</summary>
+    /// <summary>Totals, if this backup alone was verified.</summary>
     public BackupSummary? Summary { get; init; }
+
+    /// <summary>Names of the tenants without their databases, if the whole directory was verified.</summary>
+    public IReadOnlyList<string> Tenants { get; init; } = [];
 
     /// <summary>True if all of the backup was read and it says which keys the cluster had. Those of earlier programs do not.</summary>
     public bool HasDigests { get; init; }
@@ -254,6 +293,10 @@ internal sealed record StoredBackup(string Path, long Length, BackupHeader? Head
 
     /// <summary>How the moment of the backup differs from the cluster, in one sentence; null if no difference is known.</summary>
     public string? Difference { get; init; }
+
+    /// <summary>True if an exception of a read says something about the file.</summary>
+    public static bool IsProblemOfFile(Exception e) =>
+        e is (IOException and not (BackupStoreException or TemporaryFileException)) or InvalidDataException or UnauthorizedAccessException;
 }
 
 /// <summary>A moment whose data a directory has.</summary>

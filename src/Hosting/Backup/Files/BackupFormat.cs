@@ -8,7 +8,7 @@ namespace RaftKv.Hosting.Backup;
 /// Format of a backup: a file, or the same bytes as a stream. It does not depend on the nodes, groups and disks of the cluster.
 /// <code>
 /// magic (8) version (4) length (4) header as JSON (length) CRC-32C of all bytes before (4)
-/// pieces: one for each tenant, then the records, then one with the totals
+/// pieces: one for each tenant, then the records, then one with the totals and the index
 /// </code>
 /// A piece is a <see cref="PieceHeader"/>, a body, and the CRC-32C of the body (4), which continues the checksum of the piece's header. In an
 /// encrypted backup (<see cref="BackupEncryption"/>) a seal (28) takes the place of this checksum, with the piece's header as associated data.
@@ -25,7 +25,7 @@ internal static class BackupFormat
     public const int PieceBytes = 1 << 20;
 
     /// <summary>
-    /// The same for an increment. Smaller, because a restore reads all increments of a chain at the same time.
+    /// The same for an increment. Smaller, because versions up to 0.5 read all increments of a chain at the same time.
     /// </summary>
     public const int IncrementPieceBytes = 64 << 10;
 

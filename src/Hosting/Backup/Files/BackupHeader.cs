@@ -178,6 +178,9 @@ internal sealed record BackupSummary : CatalogueObject
     /// <summary>Totals in the order of the tenants.</summary>
     public required IReadOnlyList<TenantSummary> Tenants { get; init; }
 
+    /// <summary>The first piece of each partition that has one. Null in backups of earlier programs, and in those of a single tenant.</summary>
+    public IReadOnlyList<PiecePosition>? Index { get; init; }
+
     [JsonIgnore]
     public long Records => Tenants.Sum(t => t.Records);
 
@@ -188,6 +191,9 @@ internal sealed record BackupSummary : CatalogueObject
     [JsonIgnore]
     public long Bytes => Tenants.Sum(t => t.Bytes);
 }
+
+/// <summary>Where a piece begins: the numbers of bytes and of pieces before it.</summary>
+internal readonly record struct PiecePosition(uint Partition, long Offset, uint Ordinal);
 
 /// <summary>Totals of a tenant's records in a backup. An increment counts only its own records.</summary>
 internal sealed record TenantSummary : CatalogueObject

@@ -11,7 +11,8 @@ internal static class BackupPipe
     {
         var scheduler = new AmbientScheduler();
         var pipe = new Pipe(new PipeOptions(
-            pool: null, scheduler, scheduler, pauseWriterThreshold: 4 << 20, resumeWriterThreshold: 2 << 20, useSynchronizationContext: false));
+            pool: null, scheduler, scheduler, pauseWriterThreshold: 4 << 20, resumeWriterThreshold: 2 << 20, minimumSegmentSize: 64 << 10,
+            useSynchronizationContext: false));
         using var ended = new CancellationTokenSource();
         var writing = Task.Run(async () =>
         {

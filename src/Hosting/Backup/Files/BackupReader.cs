@@ -20,11 +20,24 @@ internal sealed class BackupReader : IDisposable
     private readonly PooledBuffer _decompressed = new();
     private readonly List<BackupTenant> _tenants = [];
     private uint _lastPartition;
-    private bool _isPending;
+    private ReadOnlyMemory<byte> _body;
+
+    // Null if all tenants are read.
+    private HashSet<string>? _selected;
+
+    // The totals, once their piece was read.
+    private BackupSummary? _end;
+
+    // With an index: the selected pieces that are still to come, and the ordinal behind the current ones.
+    private Queue<(PiecePosition First, PiecePosition Behind)> _ranges = [];
+    private uint _rangeEnd;
 
     private BackupReader(PieceReader pieces, FileCipher? cipher) => (_pieces, _cipher) = (pieces, cipher);
 
     public BackupHeader Header => _pieces.Header;
+
+    /// <inheritdoc cref="PieceReader.Name"/>
+    public string Name => _pieces.Name;
 
     /// <summary>The tenants and their databases.</summary>
     public IReadOnlyList<BackupTenant> Tenants => _tenants;
@@ -71,25 +84,68 @@ internal sealed class BackupReader : IDisposable
         }
     }
 
+    /// <summary>
+    /// Limits reads and checks to some tenants. Call it before the first read. A file with an index is then read only where they have records.
+    /// Their totals show a record that a wrong index would leave out.
+    /// </summary>
+    /// <exception cref="InvalidDataException">The backup is damaged. The message is for operators.</exception>
+    public async Task SelectAsync(Func<BackupTenant, bool> isWanted, CancellationToken cancellationToken)
+    {
+        _selected = [.. _tenants.Where(isWanted).Select(t => t.Name)];
+        if (_selected.Count == _tenants.Count || _end is not null || !_pieces.CanSkip)
+            return;
+        var first = _pieces.Next;
+        if (await _pieces.FindEndAsync(cancellationToken).ConfigureAwait(false) is { } last)
+        {
+            _pieces.MoveTo(last, long.MaxValue);
+            await ReadPieceAsync(cancellationToken).ConfigureAwait(false);
+            if (ReadEnd() is { Index: { } index } end)
+            {
+                (_end, _ranges, _rangeEnd) = (end, FindRanges([.. index, last], first), _pieces.Count);
+                return;
+            }
+        }
+
+        _pieces.MoveTo(first, long.MaxValue);
+    }
+
     /// <summary>Reads the next records. Returns false at the end of a complete backup.</summary>
     /// <exception cref="InvalidDataException">The backup is damaged or incomplete. The message is for operators.</exception>
     public async ValueTask<bool> ReadAsync(CancellationToken cancellationToken)
     {
         if (Summary is not null)
             return false;
-        if (!_isPending)
-            await ReadPieceAsync(cancellationToken).ConfigureAwait(false);
-        _isPending = false;
-        if (_pieces.Piece.Kind == PieceKind.End)
+        while (await MoveNextAsync(cancellationToken).ConfigureAwait(false))
         {
-            ReadEnd();
-            return false;
+            // Such a piece only keeps an upload alive.
+            if (_pieces.Piece.ContentLength == 0 && !Replaces)
+                continue;
+            Records = Decompress();
+            return _tally.TryCount(Partition, Records.Span) ? true : throw Wrong();
         }
 
-        if (_pieces.Piece.Kind != PieceKind.Records || Partition < _lastPartition || !_tally.TryCount(Partition, Records.Span))
-            throw Wrong();
-        _lastPartition = Partition;
-        return true;
+        if (!TotalsOf(_end!.Tenants).SequenceEqual(TotalsOf(_tally.Summarize())))
+            throw WrongTotals();
+        if (Header.Previous is null && _tally.FindDifference(_selected) is { } difference)
+            throw _pieces.Damaged(difference);
+        Summary = _end;
+        return false;
+
+        IEnumerable<(string, long, long, long, string)> TotalsOf(IEnumerable<TenantSummary> tenants) =>
+            tenants.Where(t => _selected?.Contains(t.Name) != false).Select(t => (t.Name, t.Records, t.Elements, t.Bytes, t.Digest));
+    }
+
+    /// <summary>
+    /// Takes the place of <see cref="ReadAsync"/>. Returns the next piece with records, decrypted but not decompressed; null at the end. Order and
+    /// checksums are checked, but the records are not compared with <see cref="Summary"/>.
+    /// </summary>
+    /// <exception cref="InvalidDataException">The backup is damaged or incomplete. The message is for operators.</exception>
+    public async ValueTask<(PieceHeader Piece, ReadOnlyMemory<byte> Body)?> ReadStoredAsync(CancellationToken cancellationToken)
+    {
+        if (await MoveNextAsync(cancellationToken).ConfigureAwait(false))
+            return (_pieces.Piece, _body);
+        Summary = _end;
+        return null;
     }
 
     public void Dispose()
@@ -100,49 +156,102 @@ internal sealed class BackupReader : IDisposable
 
     private async Task ReadTenantsAsync(CancellationToken cancellationToken)
     {
-        await ReadPieceAsync(cancellationToken).ConfigureAwait(false);
-        while (_pieces.Piece.Kind == PieceKind.Tenant)
+        while (_end is null)
         {
-            var tenant = ReadJson(BackupJson.Default.BackupTenant);
-            if (!_tally.TryAdd(tenant))
-                throw Wrong();
-            _tenants.Add(tenant);
+            await _pieces.PeekAsync(cancellationToken).ConfigureAwait(false);
+            if (_pieces.Piece.Kind == PieceKind.Records)
+                return;
             await ReadPieceAsync(cancellationToken).ConfigureAwait(false);
+            if (_pieces.Piece.Kind == PieceKind.End)
+                (_end, _rangeEnd) = (ReadEnd(), _pieces.Count);
+            else
+                _tenants.Add(ReadJson(BackupJson.Default.BackupTenant) is var tenant && _tally.TryAdd(tenant) ? tenant : throw Wrong());
+        }
+    }
+
+    /// <summary>Returns the ranges of the selected partitions. The index ends with the piece of the totals.</summary>
+    private Queue<(PiecePosition First, PiecePosition Behind)> FindRanges(List<PiecePosition> index, PiecePosition first)
+    {
+        var ranges = new List<(PiecePosition First, PiecePosition Behind)>();
+        if (index[0].Offset != first.Offset)
+            throw Wrong();
+        foreach (var (start, behind) in index.Zip(index.Skip(1)))
+        {
+            if (start.Offset >= behind.Offset || start.Ordinal >= behind.Ordinal)
+                throw Wrong();
+            if (!IsSelected(start.Partition))
+                continue;
+            if (ranges.Count > 0 && ranges[^1].Behind == start)
+                ranges[^1] = (ranges[^1].First, behind);
+            else
+                ranges.Add((start, behind));
         }
 
-        _isPending = true;
+        return new(ranges);
     }
 
-    private void ReadEnd()
+    private bool IsSelected(uint partition) => _tally.FindTenant(partition) is { } tenant ? _selected?.Contains(tenant) != false : throw Wrong();
+
+    /// <summary>Reads the next piece with selected records. Returns false if there is none, and the totals are known.</summary>
+    private async ValueTask<bool> MoveNextAsync(CancellationToken cancellationToken)
     {
-        var summary = ReadJson(BackupJson.Default.BackupSummary);
-        var counted = _tally.Summarize(_pieces.Count - 1);
-        if (summary.Pieces != counted.Pieces || !summary.Tenants.Select(Totals).SequenceEqual(counted.Tenants.Select(Totals)))
-            throw _pieces.Damaged("has other records than its totals say");
-        if (Header.Previous is null && _tally.FindDifference() is { } difference)
-            throw _pieces.Damaged(difference);
-        Records = default;
-        Summary = summary;
+        while (true)
+        {
+            (Records, _body) = (default, default);
+            _decompressed.ClearAndTrim();
+            if (_end is null)
+            {
+                _pieces.ExpectRest();
+            }
+            else if (_pieces.Count == _rangeEnd)
+            {
+                if (!_ranges.TryDequeue(out var range))
+                    return false;
+                _pieces.MoveTo(range.First, range.Behind.Offset);
+                _rangeEnd = range.Behind.Ordinal;
+            }
 
-        static (string, long, long, long, string) Totals(TenantSummary t) => (t.Name, t.Records, t.Elements, t.Bytes, t.Digest);
+            await ReadPieceAsync(cancellationToken).ConfigureAwait(false);
+            if (_pieces.Piece.Kind == PieceKind.End && _end is null)
+            {
+                (_end, _rangeEnd) = (ReadEnd(), _pieces.Count);
+                return false;
+            }
+
+            if (_pieces.Piece.Kind != PieceKind.Records || Partition < _lastPartition)
+                throw Wrong();
+            _lastPartition = Partition;
+            if (IsSelected(Partition))
+                return true;
+        }
     }
 
-    /// <summary>Reads the next piece of any kind, decrypts and decompresses it.</summary>
+    private BackupSummary ReadEnd() =>
+        ReadJson(BackupJson.Default.BackupSummary) is var summary && summary.Pieces == _pieces.Piece.Ordinal ? summary : throw WrongTotals();
+
+    /// <summary>Reads the next piece of any kind, and decrypts it.</summary>
     private async ValueTask ReadPieceAsync(CancellationToken cancellationToken)
     {
         await _pieces.ReadAsync(cancellationToken).ConfigureAwait(false);
-        var piece = _pieces.Piece;
         if (_cipher is not null)
-            Decrypt(_cipher, _pieces.WritableFrame, piece.Length);
-        Records = _pieces.Frame.Slice(PieceHeader.Size, piece.Length);
+            Decrypt(_cipher, _pieces.WritableFrame, _pieces.Piece.Length);
+        _body = _pieces.Frame.Slice(PieceHeader.Size, _pieces.Piece.Length);
+    }
+
+    /// <summary>Returns the content of the current piece.</summary>
+    private ReadOnlyMemory<byte> Decompress()
+    {
+        var piece = _pieces.Piece;
         if (!piece.IsCompressed)
-            return;
+            return _body;
         _decompressed.Clear();
-        if (!BrotliDecoder.TryDecompress(Records.Span, _decompressed.GetSpan(piece.ContentLength)[..piece.ContentLength], out var length)
+        if (!BrotliDecoder.TryDecompress(_body.Span, _decompressed.GetSpan(piece.ContentLength)[..piece.ContentLength], out var length)
             || length != piece.ContentLength)
             throw Wrong();
         _decompressed.Advance(length);
-        Records = _decompressed.Memory;
+        _body = default;
+        _pieces.ReleaseFrame();
+        return _decompressed.Memory;
     }
 
     private void Decrypt(FileCipher cipher, Span<byte> frame, int length)
@@ -157,13 +266,15 @@ internal sealed class BackupReader : IDisposable
     {
         try
         {
-            return JsonSerializer.Deserialize(Records.Span, type) ?? throw Wrong();
+            return JsonSerializer.Deserialize(Decompress().Span, type) ?? throw Wrong();
         }
         catch (JsonException)
         {
             throw Wrong();
         }
     }
+
+    private InvalidDataException WrongTotals() => _pieces.Damaged("has other records than its totals say");
 
     private InvalidDataException Wrong() => _pieces.Damaged($"has a wrong piece {_pieces.Piece.Ordinal}");
 }

@@ -54,9 +54,11 @@ internal sealed class BackupTally
     /// <summary>
     /// Compares a backup that has all records with the keys that the cluster had. Returns the first difference in words; null if there is none.
     /// </summary>
-    public string? FindDifference()
+    /// <param name="tenants">The tenants that were counted; null for all.</param>
+    public string? FindDifference(IReadOnlySet<string>? tenants = null)
     {
-        var (_, wrong) = _partitions.FirstOrDefault(p => p.Value.Described.KeysDigest is { } expected && expected != p.Value.Found);
+        var (_, wrong) = _partitions.FirstOrDefault(p => p.Value.Described.KeysDigest is { } expected && expected != p.Value.Found
+            && tenants?.Contains(FindTenant(p.Key)!) != false);
         return wrong is null ? null : Describe(_tenants.GetAt(wrong.Tenant).Key, wrong.Found, wrong.Described.KeysDigest!.Value);
     }
 
@@ -67,17 +69,22 @@ internal sealed class BackupTally
             ? $"has {found.Elements} elements of collections of tenant {tenant} where the cluster had {expected.Elements}"
         : $"has other keys of tenant {tenant} than the cluster had";
 
-    public BackupSummary Summarize(uint pieces) => new()
-    {
-        Pieces = pieces,
-        Tenants =
-        [
-            .. _tenants.Select(t => new TenantSummary
-            {
-                Name = t.Key, Records = t.Value.Records, Elements = t.Value.Elements, Bytes = t.Value.Bytes, Digest = t.Value.Digest.ToString(),
-            }),
-        ],
-    };
+    /// <summary>
+    /// Describes an increment with the changes of a partition whose earlier records no backup has. Earlier programs wrote those after a division or a
+    /// restore.
+    /// </summary>
+    public static string DescribeLack(string tenant) => $"lacks the earlier keys of tenant {tenant}, which was being divided or restored";
+
+    /// <summary>Returns the tenant of a partition; null if it has none.</summary>
+    public string? FindTenant(uint partition) => _partitions.TryGetValue(partition, out var place) ? _tenants.GetAt(place.Tenant).Key : null;
+
+    public IReadOnlyList<TenantSummary> Summarize() =>
+    [
+        .. _tenants.Select(t => new TenantSummary
+        {
+            Name = t.Key, Records = t.Value.Records, Elements = t.Value.Elements, Bytes = t.Value.Bytes, Digest = t.Value.Digest.ToString(),
+        }),
+    ];
 
     private sealed class Partition(int tenant, BackupPartition described)
     {

@@ -1,4 +1,3 @@
-using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Io;
 
 namespace RaftKv.Hosting.Backup;
@@ -57,7 +56,7 @@ public sealed class BackupVerification
                     Cluster = m.Header.Cluster,
                     File = m.Backup.Path,
                     LostGroups = m.Header.LostGroups ?? [],
-                    Tenants = [.. m.Backup.Summary!.Tenants.Select(t => t.Name).Where(name => !TenantDatabase.IsName(name))],
+                    Tenants = m.Backup.Tenants,
                 }),
             ],
             Problems = directory.Backups.Count == 0 ? [$"{path} has no backups"]

@@ -24,6 +24,8 @@ internal sealed class BackupWriter : IDisposable
     private readonly BackupTally _tally = new();
     private readonly PooledBuffer _frame = new();
     private readonly PooledBuffer _compressed = new();
+    private readonly List<PiecePosition> _index = [];
+    private uint? _firstPartition;
     private uint _pieces;
 
     private BackupWriter(Stream stream, BackupHeader header, FileCipher? cipher, uint checksum) =>
@@ -32,6 +34,9 @@ internal sealed class BackupWriter : IDisposable
 
     /// <summary>Bytes written so far.</summary>
     public long Length { get; private set; }
+
+    /// <summary>False to write the following pieces without compression.</summary>
+    public bool ShouldCompress { get; set; } = true;
 
     /// <summary>Writes the header and the tenants.</summary>
     /// <param name="stream">Gets the backup.</param>
@@ -58,7 +63,10 @@ internal sealed class BackupWriter : IDisposable
         var checksum = Crc32C.Compute(bytes.AsSpan(..^sizeof(uint)));
         BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(^sizeof(uint)..), checksum);
         await stream.WriteAsync(bytes, cancellationToken).ConfigureAwait(false);
-        var writer = new BackupWriter(stream, header, cipher, checksum) { Length = bytes.Length };
+        var writer = new BackupWriter(stream, header, cipher, checksum)
+        {
+            Length = bytes.Length, _firstPartition = tenants.SelectMany(t => t.Partitions).Min(p => (uint?)p.Number),
+        };
         foreach (var tenant in tenants)
         {
             Invariant.That(writer._tally.TryAdd(tenant), $"tenant {tenant.Name} is twice in a backup");
@@ -90,13 +98,28 @@ internal sealed class BackupWriter : IDisposable
         while (records.Length > 0);
     }
 
+    /// <summary>Writes a piece of another backup, whose body is decrypted. Its records are not counted.</summary>
+    public ValueTask ForwardAsync(PieceHeader piece, ReadOnlyMemory<byte> body, CancellationToken cancellationToken) =>
+        WriteFrameAsync(piece with { Ordinal = _pieces }, body, cancellationToken);
+
+    /// <summary>Writes a piece without records to a full backup, and flushes the stream.</summary>
+    public async Task SendEmptyPieceAsync(CancellationToken cancellationToken)
+    {
+        if ((_index is [.., var last] ? last.Partition : _firstPartition) is { } partition)
+            await WritePieceAsync(PieceKind.Records, PieceFlags.None, partition, default, cancellationToken).ConfigureAwait(false);
+        await _stream.FlushAsync(cancellationToken).ConfigureAwait(false);
+    }
+
     /// <inheritdoc cref="BackupTally.FindDifference"/>
     public string? FindDifference() => _tally.FindDifference();
 
     /// <summary>Writes the totals. Without them, a backup counts as incomplete.</summary>
-    public async Task<BackupSummary> CompleteAsync(CancellationToken cancellationToken)
+    public Task<BackupSummary> CompleteAsync(CancellationToken cancellationToken) => CompleteAsync(_tally.Summarize(), cancellationToken);
+
+    /// <summary>Writes given totals, for forwarded pieces.</summary>
+    public async Task<BackupSummary> CompleteAsync(IReadOnlyList<TenantSummary> totals, CancellationToken cancellationToken)
     {
-        var summary = _tally.Summarize(_pieces);
+        var summary = new BackupSummary { Pieces = _pieces, Tenants = totals, Index = totals.Count > 1 ? _index : null };
         await WriteJsonAsync(PieceKind.End, summary, BackupJson.Default.BackupSummary, cancellationToken).ConfigureAwait(false);
         await _stream.FlushAsync(cancellationToken).ConfigureAwait(false);
         return summary;
@@ -130,27 +153,53 @@ internal sealed class BackupWriter : IDisposable
     private ValueTask WriteJsonAsync<T>(PieceKind kind, T value, JsonTypeInfo<T> type, CancellationToken cancellationToken) =>
         WritePieceAsync(kind, PieceFlags.None, 0, JsonSerializer.SerializeToUtf8Bytes(value, type), cancellationToken);
 
-    private async ValueTask WritePieceAsync(
+    private ValueTask WritePieceAsync(
         PieceKind kind, PieceFlags flags, uint partition, ReadOnlyMemory<byte> body, CancellationToken cancellationToken)
     {
         Invariant.That(body.Length <= BackupFormat.MaxPieceBytes, $"a piece of a backup has {body.Length} bytes");
         var contentLength = body.Length;
-        if (kind != PieceKind.Failure && TryCompress(body.Span))
+        if (kind != PieceKind.Failure && ShouldCompress && TryCompress(body.Span))
             body = _compressed.Memory;
+        return WriteFrameAsync(new(kind, flags, partition, _pieces, body.Length, contentLength), body, cancellationToken);
+    }
+
+    private async ValueTask WriteFrameAsync(PieceHeader piece, ReadOnlyMemory<byte> body, CancellationToken cancellationToken)
+    {
+        if (piece.Kind == PieceKind.Records && (_index is [] || _index[^1].Partition != piece.Partition))
+            _index.Add(new(piece.Partition, Length, _pieces));
         _frame.Clear();
-        var checksum = new PieceHeader(kind, flags, partition, _pieces, body.Length, contentLength)
-            .Write(_frame.GetSpan(PieceHeader.Size), _checksum);
+        var checksum = piece.Write(_frame.GetSpan(PieceHeader.Size), _checksum);
         _frame.Advance(PieceHeader.Size);
-        _frame.Write(body.Span);
-        var end = _cipher is null || kind == PieceKind.Failure ? sizeof(uint) : FileCipher.SealBytes;
-        if (end == sizeof(uint))
-            BinaryPrimitives.WriteUInt32LittleEndian(_frame.GetSpan(end), Crc32C.Append(checksum, body.Span));
+        if (_cipher is null || piece.Kind == PieceKind.Failure)
+        {
+            checksum = Crc32C.Append(checksum, body.Span);
+            // A long value goes in parts, so that neither the frame nor a pipe holds a copy of it.
+            for (; body.Length > BackupFormat.PieceBytes; body = body[BackupFormat.PieceBytes..])
+            {
+                _frame.Write(body.Span[..BackupFormat.PieceBytes]);
+                await SendFrameAsync(cancellationToken).ConfigureAwait(false);
+            }
+
+            _frame.Write(body.Span);
+            BinaryPrimitives.WriteUInt32LittleEndian(_frame.GetSpan(sizeof(uint)), checksum);
+            _frame.Advance(sizeof(uint));
+        }
         else
-            Seal(_frame.GetSpan(end));
-        _frame.Advance(end);
-        await _stream.WriteAsync(_frame.Memory, cancellationToken).ConfigureAwait(false);
+        {
+            _frame.Write(body.Span);
+            Seal(_frame.GetSpan(FileCipher.SealBytes));
+            _frame.Advance(FileCipher.SealBytes);
+        }
+
+        await SendFrameAsync(cancellationToken).ConfigureAwait(false);
         _pieces++;
+    }
+
+    private async ValueTask SendFrameAsync(CancellationToken cancellationToken)
+    {
+        await _stream.WriteAsync(_frame.Memory, cancellationToken).ConfigureAwait(false);
         Length += _frame.Length;
+        _frame.Clear();
     }
 
     private void Seal(Span<byte> seal)

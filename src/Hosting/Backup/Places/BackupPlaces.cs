@@ -11,10 +11,10 @@ internal sealed class BackupPlaces(IFileSystem files, params IEnumerable<BackupS
     /// <summary>Ending of the names of backups. A URL with it can name a single file.</summary>
     public const string Extension = ".raftkv";
 
-    /// <summary>Counts the buffers for object stores; null outside of a node.</summary>
+    /// <summary>Counts the buffers; null outside of a node.</summary>
     public MemoryBudget? Memory { get; init; }
 
-    /// <inheritdoc cref="BucketPlace.SpoolDirectory"/>
+    /// <inheritdoc cref="IBackupPlace.SpoolDirectory"/>
     public string? SpoolDirectory { get; init; }
 
     /// <summary>Opens a place with backups, or a single file.</summary>
@@ -23,8 +23,9 @@ internal sealed class BackupPlaces(IFileSystem files, params IEnumerable<BackupS
     {
         if (BackupUrl.IsUrl(location))
             return OpenBucket(location, isFile: location.EndsWith(Extension, StringComparison.OrdinalIgnoreCase));
-        return files.DirectoryExists(location) ? new DirectoryPlace(files, location)
-            : files.FileExists(location) ? new DirectoryPlace(files, location) { IsFile = true }
+        var isFile = !files.DirectoryExists(location);
+        return !isFile || files.FileExists(location)
+            ? new DirectoryPlace(files, location) { IsFile = isFile, Memory = Memory, SpoolDirectory = SpoolDirectory }
             : throw new FileNotFoundException($"{location} does not exist", location);
     }
 

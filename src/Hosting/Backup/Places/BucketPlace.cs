@@ -7,8 +7,6 @@ namespace RaftKv.Hosting.Backup;
 /// <summary>The objects directly below a prefix of a bucket.</summary>
 internal sealed class BucketPlace(StoreRequests requests, BackupUrl url) : IBackupPlace
 {
-    private const int MinRangeBytes = 4 << 10, MaxRangeBytes = 4 << 20;
-
     public string Location { get; } = url.ToString();
 
     /// <summary>True if the URL is a single object, which is only read. A listing that finds no such object takes the URL for a prefix.</summary>
@@ -56,9 +54,8 @@ internal sealed class BucketPlace(StoreRequests requests, BackupUrl url) : IBack
         return await ListAsync(cancellationToken).ConfigureAwait(false);
     }
 
-    public Stream OpenRead(ListedFile file, int sharers = 1) => new RangeStream(
-        (offset, into, token) => ReadAsync(UrlOf(file.Name), offset, into, token),
-        file.Length!.Value, Math.Max(MinRangeBytes, MaxRangeBytes / sharers), Memory);
+    public Stream OpenRead(ListedFile file) =>
+        new RangeStream((offset, into, token) => ReadAsync(UrlOf(file.Name), offset, into, token), file.Length!.Value, Memory);
 
     public async Task<long> CreateAsync(string name, Func<Stream, Task> write, CancellationToken cancellationToken)
     {
@@ -129,6 +126,8 @@ internal sealed class BucketPlace(StoreRequests requests, BackupUrl url) : IBack
         }
     }
 
+    /// <summary>Reads a range. Its deadline allows for the bytes that parallel requests get from the same link meanwhile.</summary>
     private Task ReadAsync(BackupUrl file, long offset, Memory<byte> into, CancellationToken cancellationToken) => requests.SendAsync(
-        file.ToString(), into.Length, (client, token) => client.ReadAsync(file.Bucket, file.Key, offset, into, token), cancellationToken);
+        file.ToString(), Math.Min((long)into.Length * FileSequence.ParallelFiles, RangeStream.MaxBytes),
+        (client, token) => client.ReadAsync(file.Bucket, file.Key, offset, into, token), cancellationToken);
 }

@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine;
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting.Settings;
 
@@ -23,6 +24,10 @@ internal sealed class DirectoryPlace(IFileSystem files, string location) : IBack
 
     /// <summary>Free space that a new file leaves on its disk.</summary>
     public long MinFreeBytes { get; init; }
+
+    public MemoryBudget? Memory { get; init; }
+
+    public string? SpoolDirectory { get; init; }
 
     public bool IsFull => files.FreeBytes(location) < MinFreeBytes;
 
@@ -53,7 +58,7 @@ internal sealed class DirectoryPlace(IFileSystem files, string location) : IBack
         return Task.FromResult<IReadOnlyList<ListedFile>>([.. names.Where(n => files.FileExists(PathOf(n))).Select(n => new ListedFile(n))]);
     }
 
-    public Stream OpenRead(ListedFile file, int sharers = 1) => new FileContentStream(files.OpenForReading(PathOf(file.Name)));
+    public Stream OpenRead(ListedFile file) => new FileContentStream(files.OpenForReading(PathOf(file.Name)));
 
     public async Task<long> CreateAsync(string name, Func<Stream, Task> write, CancellationToken cancellationToken)
     {

@@ -6,7 +6,7 @@ namespace RaftKv.Hosting.Backup;
 /// Reads or writes a file from front to back. Written data is synced all the time, because one long sync at the end would delay the log of a
 /// node on the same disk.
 /// </summary>
-internal sealed class FileContentStream(IFile file) : Stream
+internal sealed class FileContentStream(IFile file) : Stream, IRangedStream
 {
     private const int SyncBytes = 32 << 20;
 
@@ -29,6 +29,8 @@ internal sealed class FileContentStream(IFile file) : Stream
         get => _position;
         set => throw new NotSupportedException("the stream cannot seek");
     }
+
+    public void Expect(long offset, long end) => _position = offset;
 
     public override int Read(Span<byte> buffer)
     {

@@ -1,3 +1,4 @@
+using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Io;
 
 namespace RaftKv.Hosting.Backup;
@@ -15,6 +16,12 @@ internal interface IBackupPlace
     /// <summary>True if the last file or the free space shows that the place takes no more files.</summary>
     bool IsFull { get; }
 
+    /// <summary>Counts the buffers of readers and writers; null outside of a node.</summary>
+    MemoryBudget? Memory { get; }
+
+    /// <summary>The best directory for their temporary files; null outside of a node.</summary>
+    string? SpoolDirectory { get; }
+
     /// <summary>Returns the path or the URL of a file. It equals <see cref="Location"/> if the place is that single file.</summary>
     string PathOf(string name);
 
@@ -22,11 +29,9 @@ internal interface IBackupPlace
     /// <exception cref="IOException">The directory or the bucket is missing, or cannot be read.</exception>
     Task<IReadOnlyList<ListedFile>> ListAsync(CancellationToken cancellationToken);
 
-    /// <summary>Opens a file for asynchronous reads from front to back. A store is read range by range, and no connection stays open.</summary>
-    /// <param name="file">The file.</param>
-    /// <param name="sharers">Number of open files that share the memory for ranges.</param>
+    /// <summary>Opens a file for asynchronous reads, as an <see cref="IRangedStream"/>. No connection to a store stays open.</summary>
     /// <exception cref="IOException">The file is missing or cannot be read. A read can throw this too.</exception>
-    Stream OpenRead(ListedFile file, int sharers = 1);
+    Stream OpenRead(ListedFile file);
 
     /// <summary>Creates a whole file if its name is free, and returns its length.</summary>
     /// <remarks>

@@ -1,62 +1,111 @@
 using RaftKv.Engine.Budgets;
+using RaftKv.Engine.Buffers;
 
 namespace RaftKv.Hosting.Backup;
 
-/// <summary>Reads an object range by range. The first range is short, because most readers want only the header.</summary>
+/// <summary>
+/// Reads an object range by range. Expected bytes are fetched ahead, in parallel. Other ranges begin short, because most readers want only the
+/// header.
+/// </summary>
 /// <param name="read">Fills a buffer from an offset on.</param>
 /// <param name="length">Length of the object.</param>
-/// <param name="rangeBytes">Maximum length of the stream's buffer.</param>
-/// <param name="memory">Counts the buffer; null for nothing.</param>
-internal sealed class RangeStream(Func<long, Memory<byte>, CancellationToken, Task> read, long length, int rangeBytes, MemoryBudget? memory)
-    : ObjectStream
+/// <param name="memory">Counts the buffers; null for nothing.</param>
+internal sealed class RangeStream(Func<long, Memory<byte>, CancellationToken, Task> read, long length, MemoryBudget? memory)
+    : ObjectStream, IRangedStream
 {
-    private const int FirstRangeBytes = 16 << 10;
+    /// <summary>Maximum bytes of all ranges.</summary>
+    public const int MaxBytes = MaxRanges * MaxRangeBytes;
 
-    private byte[] _buffer = [];
-    private Memory<byte> _unread;
+    private const int MinRangeBytes = 4 << 10, MaxRangeBytes = 2 << 20, MaxRanges = 3;
+
+    private readonly Queue<(long Offset, PooledBuffer Bytes, Task Reading)> _ranges = [];
+    private readonly CancellationTokenSource _disposed = new();
+    private long _requested;
+    private long _expected;
 
     public override bool CanWrite => false;
 
     public override long Length => length;
 
-    public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+    /// <summary>True if the rest of the object has been requested, so that skipping saves nothing.</summary>
+    public bool HasRequestedAll => _requested == length;
+
+    public void Expect(long offset, long end)
     {
-        var count = (int)Math.Min(buffer.Length, length - Offset);
-        if (_unread.IsEmpty && count >= rangeBytes)
+        if (offset != Offset)
         {
-            await read(Offset, buffer[..count], cancellationToken).ConfigureAwait(false);
-        }
-        else if (count > 0)
-        {
-            if (_unread.IsEmpty)
-                await FillAsync(cancellationToken).ConfigureAwait(false);
-            count = Math.Min(count, _unread.Length);
-            _unread[..count].CopyTo(buffer);
-            _unread = _unread[count..];
+            ReleaseAll();
+            Offset = _requested = offset;
         }
 
+        _expected = Math.Min(end, length);
+        RequestAhead();
+    }
+
+    public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
+    {
+        cancellationToken.ThrowIfCancellationRequested();
+        if (buffer.IsEmpty || Offset >= length)
+            return 0;
+        if (_ranges.Count == 0)
+            Request(Math.Min(length - Offset, Math.Max(Math.Max(buffer.Length, Offset), MinRangeBytes)));
+        var (start, bytes, reading) = _ranges.Peek();
+        await reading.WaitAsync(cancellationToken).ConfigureAwait(false);
+        var unread = bytes.Memory[(int)(Offset - start)..];
+        var count = Math.Min(buffer.Length, unread.Length);
+        unread[..count].CopyTo(buffer);
         Offset += count;
+        if (count == unread.Length)
+        {
+            ReleaseFirst();
+            RequestAhead();
+        }
+
         return count;
     }
 
     protected override void Dispose(bool disposing)
     {
-        ReplaceBuffer([]);
+        if (!_disposed.IsCancellationRequested)
+            _disposed.Cancel();
+        _disposed.Dispose();
+        ReleaseAll();
         base.Dispose(disposing);
     }
 
-    private async Task FillAsync(CancellationToken cancellationToken)
+    private void RequestAhead()
     {
-        var count = (int)Math.Min(Offset == 0 ? Math.Min(FirstRangeBytes, rangeBytes) : rangeBytes, length - Offset);
-        if (_buffer.Length < count)
-            ReplaceBuffer(new byte[count]);
-        await read(Offset, _buffer.AsMemory(0, count), cancellationToken).ConfigureAwait(false);
-        _unread = _buffer.AsMemory(0, count);
+        while (_requested < _expected && _ranges.Count < MaxRanges)
+            Request(_expected - _requested);
     }
 
-    private void ReplaceBuffer(byte[] buffer)
+    private void Request(long wanted)
     {
-        memory?.Add(MemoryPart.Backups, buffer.Length - _buffer.Length);
-        (_buffer, _unread) = (buffer, default);
+        var (count, bytes) = ((int)Math.Min(wanted, MaxRangeBytes), new PooledBuffer());
+        var into = bytes.GetMemory(count)[..count];
+        bytes.Advance(count);
+        _ranges.Enqueue((_requested, bytes, read(_requested, into, _disposed.Token)));
+        memory?.Add(MemoryPart.Backups, bytes.Capacity);
+        _requested += count;
+    }
+
+    private void ReleaseAll()
+    {
+        while (_ranges.Count > 0)
+            ReleaseFirst();
+    }
+
+    private void ReleaseFirst()
+    {
+        var (_, bytes, reading) = _ranges.Dequeue();
+        memory?.Add(MemoryPart.Backups, -bytes.Capacity);
+        _ = ReturnAsync();
+
+        // A request writes to its buffer until it has ended.
+        async Task ReturnAsync()
+        {
+            await reading.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            bytes.Dispose();
+        }
     }
 }

@@ -157,18 +157,10 @@ internal sealed class BackupChoice(BackupDirectory directory, RestoreOptions wan
             ? $"{failure}; the last backup before it is {OptionFor(other)}" : failure;
 
     /// <summary>Returns the last moment that has all of a tenant and can be restored; null if there is none.</summary>
-    private async Task<BackupMoment?> FindLastWithAsync(
-        string tenant, List<BackupMoment> moments, MasterKey? master, CancellationToken cancellationToken)
-    {
-        foreach (var moment in moments.Where(m => m.Problem is null).Reverse())
-        {
-            var tenants = await directory.ReadTenantsAsync(moment.Backup, master, cancellationToken).ConfigureAwait(false);
-            if (ChosenBackup.NamesOf(tenants).Except(ChosenBackup.IncompleteOf(tenants)).Contains(tenant))
-                return moment;
-        }
-
-        return null;
-    }
+    private Task<BackupMoment?> FindLastWithAsync(
+        string tenant, List<BackupMoment> moments, MasterKey? master, CancellationToken cancellationToken) => directory.FindByTenantsAsync(
+        [.. moments.Where(m => m.Problem is null).Reverse()],
+        tenants => ChosenBackup.NamesOf(tenants).Except(ChosenBackup.IncompleteOf(tenants)).Contains(tenant), master, cancellationToken);
 
     private string OptionFor(BackupMoment moment) => $"{atOption} '{TimeText.Exact(moment.Header.Time)}'";
 }

@@ -11,6 +11,9 @@ internal sealed class ChosenBackup(BackupChain chain, Func<string, string> addAd
     /// <summary>Names of the tenants.</summary>
     public IReadOnlyList<string> Tenants { get; } = NamesOf(chain.Tenants);
 
+    /// <inheritdoc cref="BackupChain.Preparation"/>
+    public string? Preparation => chain.Preparation;
+
     public static IEnumerable<string> IncompleteOf(IReadOnlyList<BackupTenant> tenants) =>
         tenants.Where(t => t.Partitions.Any(p => p.IsLost)).Select(t => TenantDatabase.TenantOf(t.Name));
 
@@ -53,10 +56,13 @@ internal sealed class ChosenBackup(BackupChain chain, Func<string, string> addAd
         }
     }
 
-    /// <summary>Runs a restore in this process with the result of <see cref="CopyToAsync"/>.</summary>
+    /// <summary>Runs a restore or an export in this process with the result of <see cref="CopyToAsync"/>.</summary>
     /// <exception cref="IOException">A file is damaged or cannot be read. Nothing was restored.</exception>
-    public Task<RestoreReport> RestoreAsync(IReadOnlyList<string> tenants, Func<Stream, Task<RestoreReport>> restore) =>
-        BackupPipe.RunAsync((into, token) => CopyToAsync(into, tenants, token), restore);
+    public Task<T> RestoreAsync<T>(IReadOnlyList<string> tenants, Func<Stream, Task<T>> restore)
+    {
+        chain.ShouldCompress = false;
+        return BackupPipe.RunAsync((into, token) => CopyToAsync(into, tenants, token), restore);
+    }
 
     /// <summary>Returns the namesakes that a restore would meet in a cluster.</summary>
     /// <exception cref="RestoreException">The options do not fit the backup.</exception>

@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.Text.Json;
-using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Encryption;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Settings;
@@ -103,7 +102,7 @@ internal static class BackupVerifyCommand
         var found = new OrderedDictionary<(string Cluster, string Name), StoredTenant>();
         foreach (var moment in directory.Moments.Where(m => m.Problem is null))
         {
-            foreach (var name in moment.Backup.Summary!.Tenants.Select(t => t.Name).Where(n => !TenantDatabase.IsName(n)))
+            foreach (var name in moment.Backup.Tenants)
             {
                 var (key, time) = ((moment.Header.Cluster, name), moment.Header.Time);
                 found[key] = found.TryGetValue(key, out var known) ? known with { Last = time } : new(name, moment.Header.Cluster, time, time);

@@ -30,7 +30,7 @@ public sealed class BucketPlaceTests
         var (content, random) = (new byte[length], new Random(length));
         random.NextBytes(content);
         Assert.Equal(length, await CreateAsync(_place, content));
-        await using var stream = _place.OpenRead(Assert.Single(await _place.ListAsync(default)), sharers: 5_000);
+        await using var stream = _place.OpenRead(Assert.Single(await _place.ListAsync(default)));
         var (read, buffer) = (new List<byte>(), new byte[9_000]);
         while (await stream.ReadAsync(buffer.AsMemory(0, random.Next(1, buffer.Length))) is var count and > 0)
             read.AddRange(buffer[..count]);
@@ -81,22 +81,26 @@ public sealed class BucketPlaceTests
     }
 
     [Fact]
-    public async Task All_increments_of_a_long_chain_share_the_memory_of_one_range()
+    public async Task All_increments_of_a_long_chain_share_the_memory_of_one_stream()
     {
         var nodes = new ArchivingNodes(_clock, new(new PhysicalFileSystem(), _objects.Store), _place.Location);
         var (keeper, value) = (nodes.Start("n1"), new byte[200_000]);
         new Random(1).NextBytes(value);
-        for (var i = 0; i < 2 * BackupChain.ParallelOpens; i++)
+        for (var i = 0; i < 64; i++)
         {
             await nodes.RunAsync(1, keeper);
             nodes.Cuts.Put(0, [2], value);
         }
 
         var directory = await BackupDirectory.OpenAsync(_place, default);
-        Assert.Equal(2 * BackupChain.ParallelOpens, directory.Moments[^1].Chain.Count);
+        Assert.Equal(64, directory.Moments[^1].Chain.Count);
         using var chain = await directory.OpenAsync(directory.Moments[^1], null, default);
+        var borrowed = 0L;
+        chain.Space = chain.Space with { Memory = null };
+        _objects.BeforeRequest = (_, _) => Task.FromResult(borrowed = Math.Max(borrowed, _memory.BytesOf(MemoryPart.Backups)));
         await chain.CopyToAsync(Stream.Null, [], null, default);
-        Assert.InRange(_memory.BytesOf(MemoryPart.Backups), 1, 4 << 20);
+        Assert.InRange(borrowed, 1, 8 << 20);
+        Assert.Equal(0, _memory.BytesOf(MemoryPart.Backups));
     }
 
     [Fact]
