@@ -174,6 +174,14 @@ internal static class HttpApi
         return AnswerWithoutNode(context, readiness, "this node was removed from the cluster: use another one", UnavailableCause.Stopping);
     }
 
+    /// <summary>Answers a request to a node whose start waits for a restore. Another server takes over the port, so the connection ends.</summary>
+    public static Task AnswerAsRestoring(HttpContext context, ReadinessDescription readiness)
+    {
+        context.Response.Headers.Connection = "close";
+        var reason = readiness.Reason ?? "this node opens its ports";
+        return AnswerWithoutNode(context, readiness with { Ready = false, Reason = reason }, reason, UnavailableCause.Maintenance);
+    }
+
     /// <summary>Answers the probes of a node that does not run, and refuses other requests with a reason.</summary>
     public static Task AnswerWithoutNode(HttpContext context, ReadinessDescription readiness, string reason, UnavailableCause cause) =>
         context.Request.Path == "/healthz" ? HttpBody.WriteText(context, StatusCodes.Status200OK, "ok")

@@ -15,6 +15,9 @@ namespace RaftKv.Consensus.Tenants;
 /// <param name="Partitions">Partitions that receive records. No tenant has them yet, except partition 0 of the default tenant.</param>
 public sealed record RestoreRecord(uint Id, IReadOnlyList<string> Tenants, IReadOnlyList<TenantPartition> Partitions) : CatalogueObject
 {
+    /// <summary>Feature level from which this record has its <see cref="Progress"/>, and backups have the sizes of their partitions.</summary>
+    public const int ProgressLevel = 6;
+
     public static ReadOnlyMemory<byte> Prefix { get; } = Encoding.UTF8.GetBytes("restore/");
 
     /// <summary>True if the restore has failed. Its partitions must be removed.</summary>
@@ -34,6 +37,10 @@ public sealed record RestoreRecord(uint Id, IReadOnlyList<string> Tenants, IRead
 
     /// <summary>Catalogue revision of the record's first version, once a restore with <see cref="Replaced"/> partitions is committed.</summary>
     public ulong Order { get; init; }
+
+    /// <summary>The progress at the last renewal, as a line that other nodes show to operators; null if it is not known.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? Progress { get; init; }
 
     /// <summary>True if requests wait, or are about to, until the <see cref="Replaced"/> partitions have taken their records.</summary>
     [JsonIgnore]

@@ -18,7 +18,7 @@ internal sealed partial class InitialRestore(
     private const int MaxAttempts = 5;
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
-    private static readonly TimeSpan LogInterval = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan LogInterval = TimeSpan.FromSeconds(5);
 
     /// <summary>Time for which a node stays after it has found the files unusable. The others need its vote to restore, or to fail too.</summary>
     private static readonly TimeSpan FailureDelay = TimeSpan.FromSeconds(2);
@@ -30,6 +30,14 @@ internal sealed partial class InitialRestore(
 
     // Ends the start, unless another node restores the cluster.
     private Exception? _failure;
+
+    private volatile RestoreProgress _progress = new();
+
+    // The files of the present attempt; null until they are chosen.
+    private volatile ChosenBackup? _chosen;
+
+    /// <summary>Receives the reason why the node is not ready, while a restore is due or runs. It names no path and no tenant.</summary>
+    public Action<string>? OnWaiting { get; init; }
 
     /// <summary>Returns when the cluster has been restored by any node, or has other data.</summary>
     /// <exception cref="RaftKvStartException">The cluster is new and cannot be restored, or the node has failed.</exception>
@@ -45,17 +53,48 @@ internal sealed partial class InitialRestore(
             if (nodeFailure.IsCompleted)
                 throw new RaftKvStartException(await nodeFailure.ConfigureAwait(false));
             if (state == InitialRestoreState.Running)
-                LogSometimes("another node restores the cluster, or an interrupted restore is being removed");
+                await ShowOtherRestoreAsync(cancellationToken).ConfigureAwait(false);
             else if (_failure is not null)
                 throw new RaftKvStartException($"the new cluster cannot be restored from {path}: {_failure.Message.TrimEnd('.')}", _failure);
             else if (state == InitialRestoreState.Due)
-                await AttemptAsync(cancellationToken).ConfigureAwait(false);
+                await AttemptWithProgressAsync(cancellationToken).ConfigureAwait(false);
             await _clock.DelayAsync(PollInterval, cancellationToken).ConfigureAwait(false);
         }
     }
 
-    public void Report(RestoreProgress value) =>
-        LogSometimes(value.Obstacle ?? $"{value.Bytes >> 20} of about {value.TotalBytes >> 20} MiB are loaded");
+    public void Report(RestoreProgress value) => _progress = value;
+
+    /// <summary>Shows the progress by the clock, because a restore reports nothing while it lists and opens the files.</summary>
+    private async Task AttemptWithProgressAsync(CancellationToken cancellationToken)
+    {
+        _progress = new();
+        var attempt = Task.Run(() => AttemptAsync(cancellationToken), CancellationToken.None);
+        do
+        {
+            OnWaiting?.Invoke($"this node restores the cluster: {_chosen?.Preparation ?? _progress.Summarize()}");
+            LogSometimes(_chosen?.Preparation ?? _progress.ToString());
+        }
+        while (await Task.WhenAny(attempt, _clock.DelayAsync(PollInterval, CancellationToken.None)).ConfigureAwait(false) != attempt);
+        _chosen = null;
+        await attempt.ConfigureAwait(false);
+    }
+
+    private async Task ShowOtherRestoreAsync(CancellationToken cancellationToken)
+    {
+        try
+        {
+            var restores = await tenants.Catalogue.ListRestoresAsync(ReadConsistency.Stale, cancellationToken).ConfigureAwait(false);
+            var state = restores is [{ Note: { IsCancelled: false, Progress: { } progress } }]
+                ? $"another node restores the cluster: {progress}"
+                : "another node restores the cluster, or an interrupted restore is being removed";
+            OnWaiting?.Invoke(state);
+            LogSometimes(state);
+        }
+        catch (RaftKvException e)
+        {
+            LogSometimes(e.Message);
+        }
+    }
 
     /// <summary>Returns null if the cluster does not answer.</summary>
     private async Task<InitialRestoreState?> FindStateAsync(CancellationToken cancellationToken)
@@ -79,6 +118,7 @@ internal sealed partial class InitialRestore(
         try
         {
             using var backup = await ChooseAsync(cancellationToken).ConfigureAwait(false);
+            _chosen = backup;
             foreach (var tenant in backup.Tenants)
                 await _records.DropBeforeInitialRestoreAsync(tenant, cancellationToken).ConfigureAwait(false);
             // The choice has refused an incomplete backup, unless RestoreAt names it.

@@ -16,12 +16,16 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     private readonly TaskCompletionSource<string> _failure = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _firstReady = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _searching = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _restoring = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _stopping = new();
     private readonly Lock _gate = new();
     private readonly Lazy<Task> _stopped;
     private Task? _opening;
     private Action? _flushLog;
     private volatile string _notStarted = "this node has not started yet";
+
+    // Null unless the start waits for the initial restore.
+    private volatile string? _notRestored;
 
     // Null before the start and after a failed one. It stays after a stop, for descriptions of the node.
     private volatile RunningNode? _running;
@@ -48,7 +52,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     public RunningNode Running => _running ?? throw new InvalidOperationException("The node has not started.");
 
     /// <inheritdoc cref="RaftKvNode.IsReady"/>
-    public bool IsReady => _running is { IsReady: true };
+    public bool IsReady => _notRestored is null && _running is { IsReady: true };
 
     /// <inheritdoc cref="RaftKvNode.FirstReady"/>
     public Task FirstReady => _firstReady.Task;
@@ -70,6 +74,9 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
 
     /// <summary>Completes when the start begins to wait for other nodes, which can take any time; never if it does not.</summary>
     public Task Searching => _searching.Task;
+
+    /// <summary>Completes when the start begins to wait for the initial restore; never if it does not.</summary>
+    public Task Restoring => _restoring.Task;
 
     private RaftKvOptions Options => Parts.Options;
 
@@ -112,8 +119,9 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         []);
 
     /// <inheritdoc cref="RaftKvNode.DescribeReadiness"/>
-    public ReadinessDescription DescribeReadiness() => _running?.DescribeReadiness()
-        ?? new(Name, false, _stopping.IsCancellationRequested ? "this node has stopped" : _notStarted, []);
+    public ReadinessDescription DescribeReadiness() =>
+        _notRestored is { } reason && !_stopping.IsCancellationRequested ? new(Name, false, reason, Running.DescribeReadiness().Groups)
+        : _running?.DescribeReadiness() ?? new(Name, false, _stopping.IsCancellationRequested ? "this node has stopped" : _notStarted, []);
 
     /// <inheritdoc cref="RaftKvNode.TransferLeadershipsAsync"/>
     public Task TransferLeadershipsAsync() => _running?.TransferLeadershipsAsync() ?? Task.CompletedTask;
@@ -209,8 +217,9 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         {
             if (Options.RestoreFrom is { } path)
             {
-                var restore = new InitialRestore(Parts.Tenants, Parts.Backups, Options, path, NodeLog.Create(loggers));
+                var restore = new InitialRestore(Parts.Tenants, Parts.Backups, Options, path, NodeLog.Create(loggers)) { OnWaiting = OnRestore };
                 await restore.RunAsync(Failure, cancellationToken).ConfigureAwait(false);
+                _notRestored = null;
             }
 
             if (Options.ClientAddress is not null && Starter is null)
@@ -238,6 +247,12 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         await Failure.ConfigureAwait(false);
         Running.CloseClients();
         await Parts.Port.CloseAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    private void OnRestore(string state)
+    {
+        _notRestored = state;
+        _restoring.TrySetResult();
     }
 
     private void OnSearch(string state)

@@ -161,6 +161,24 @@ public sealed class InitialRestoreTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_waiting_node_shows_the_progress_of_the_restoring_one_with_the_size_of_the_chosen_tenant()
+    {
+        await using var lost = await TestCluster.StartAsync();
+        await lost.Tenant.PutAsync("left out", new string('v', 1_000_000));
+        var orders = await lost.Nodes[0].Node.Tenants.CreateAsync("orders");
+        for (var i = 0; i < 16; i++)
+            await orders.PutAsync($"{i:x}", new string('v', i < 8 ? 900_000 : 100_000));
+        var backup = await lost.Nodes[0].Node.BackupAsync(Backups);
+        await using var cluster = await TestCluster.StartAsync(3);
+        var other = cluster.Nodes[1].Node;
+        var restoring = cluster.Nodes[0].Node.RestoreAsync(
+            backup.File!, new() { IsInitial = true, Tenants = ["orders"], MaxBytesPerSecond = 1 << 20 });
+        await Wait.UntilAsync(async () => await other.Parts.Catalogue.ListRestoresAsync(ReadConsistency.Linearizable, default) is [_]);
+        await Task.WhenAll(restoring, RunAsync(other));
+        Assert.Matches(@"another node restores the cluster: [34]\d %, about [5-7] s left: .* of about 8 MB are loaded", string.Concat(_log.Lines));
+    }
+
+    [Fact]
     public async Task A_write_to_a_tenant_that_was_opened_by_name_waits_for_the_restore()
     {
         var options = SmallNode.Options(_home);

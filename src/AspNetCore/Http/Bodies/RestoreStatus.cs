@@ -18,6 +18,12 @@ internal sealed record RestoreStatus
     /// <summary>Approximate bytes of keys and values that will be loaded.</summary>
     public long TotalBytes { get; init; }
 
+    /// <summary>Share of the loading and comparing that is done, from 0 to 100; null while it is not known.</summary>
+    public int? Percent { get; init; }
+
+    /// <summary>Estimated milliseconds until the restore ends; null while that is not known.</summary>
+    public long? TimeLeftMs { get; init; }
+
     /// <summary>Why the restore waits, for example because a disk is full; null while it goes on.</summary>
     public string? Obstacle { get; init; }
 
@@ -35,6 +41,19 @@ internal sealed record RestoreStatus
         Keys = progress.Keys,
         Bytes = progress.Bytes,
         TotalBytes = progress.TotalBytes,
+        Percent = progress.Percent,
+        TimeLeftMs = (long?)progress.TimeLeft?.TotalMilliseconds,
         Obstacle = progress.Obstacle,
+    };
+
+    public RestoreProgress ToProgress() => new()
+    {
+        Step = Enum.TryParse<RestoreStep>(Step, ignoreCase: true, out var step) ? step : RestoreStep.Completing,
+        Keys = Keys,
+        Bytes = Bytes,
+        TotalBytes = TotalBytes,
+        Percent = Percent,
+        TimeLeft = TimeLeftMs is { } left ? TimeSpan.FromMilliseconds(left) : null,
+        Obstacle = Obstacle,
     };
 }

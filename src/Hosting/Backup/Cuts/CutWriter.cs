@@ -13,9 +13,6 @@ namespace RaftKv.Hosting.Backup;
 /// <summary>Writes the data of a cut as a backup.</summary>
 internal sealed class CutWriter(IClusterCut cut, TimeProvider clock)
 {
-    /// <summary>Length of a record beside its key and value, about.</summary>
-    private const int RecordOverhead = 20;
-
     /// <summary>Pages that are read ahead, so that reading, compression and output go on at the same time.</summary>
     private const int PagesAhead = 3;
 
@@ -50,7 +47,7 @@ internal sealed class CutWriter(IClusterCut cut, TimeProvider clock)
         var partitions = chosen.SelectMany(t => t.Partitions).OrderBy(p => p.Number).ToList();
         var described = await DescribeAsync(cut, chosen, cancellationToken).ConfigureAwait(false);
         var records = partitions.Sum(p => p.Keys) + described.SelectMany(t => t.Partitions).Sum(p => p.Elements);
-        var allBytes = partitions.Sum(p => p.Bytes) + (records * RecordOverhead);
+        var allBytes = partitions.Sum(p => p.Bytes) + (records * BackupHeader.RecordOverhead);
         // An increment can have all records too.
         UploadStream.Announce(stream, allBytes);
         header = header with
@@ -111,7 +108,7 @@ internal sealed class CutWriter(IClusterCut cut, TimeProvider clock)
         var digests = new Dictionary<uint, KeysDigest?>();
         foreach (var partition in tenants.SelectMany(t => t.Partitions))
             digests[partition.Number] = await cut.SummarizeAsync(partition.Number, cancellationToken).ConfigureAwait(false);
-        return [.. tenants.Select(t => Describe(t, digests))];
+        return [.. tenants.Select(t => Describe(t, digests, cut.Level))];
     }
 
     /// <summary>Reads all partitions, one after the other. An error is reported to the reader of the pages.</summary>
@@ -155,7 +152,7 @@ internal sealed class CutWriter(IClusterCut cut, TimeProvider clock)
         }
     }
 
-    private static BackupTenant Describe(CutTenant tenant, Dictionary<uint, KeysDigest?> digests) => new()
+    private static BackupTenant Describe(CutTenant tenant, Dictionary<uint, KeysDigest?> digests, int level) => new()
     {
         Name = tenant.Name,
         Record = tenant.Record is { } record ? JsonSerializer.Deserialize(record.Write(), BackupJson.Default.JsonElement) : null,
@@ -171,7 +168,7 @@ internal sealed class CutWriter(IClusterCut cut, TimeProvider clock)
             .. tenant.Partitions.Select(p => new BackupPartition
             {
                 Number = p.Number, Revision = p.Revision, LogTime = p.LogTime, WallLead = p.WallLead, Keys = digests[p.Number]?.Keys ?? 0,
-                Elements = digests[p.Number]?.Elements ?? 0, IsLost = p.LostGroup != 0,
+                Elements = digests[p.Number]?.Elements ?? 0, IsLost = p.LostGroup != 0, Bytes = level >= RestoreRecord.ProgressLevel ? p.Bytes : 0,
                 Digest = digests[p.Number]?.Sum.ToString("x16", CultureInfo.InvariantCulture), Guards = p.Guards.Length == 0 ? null : p.Guards,
             }),
         ],

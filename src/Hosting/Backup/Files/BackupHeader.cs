@@ -11,6 +11,9 @@ namespace RaftKv.Hosting.Backup;
 /// <summary>Header of a backup. Readers ignore fields that they do not know.</summary>
 internal sealed record BackupHeader : CatalogueObject
 {
+    /// <summary>Bytes that <see cref="ExpectedBytes"/> counts for a record beside its key and value.</summary>
+    public const int RecordOverhead = 20;
+
     /// <summary>Identifies the backup, also after its file was renamed or copied.</summary>
     public required Guid Id { get; init; }
 
@@ -155,6 +158,9 @@ internal sealed record BackupPartition : CatalogueObject
 
     /// <summary>The same for the elements of large collections, including those to which no key refers.</summary>
     public long Elements { get; init; }
+
+    /// <summary>Approximate bytes of these keys and elements with their values, for the progress of a restore; 0 below feature level 6.</summary>
+    public long Bytes { get; init; }
 
     /// <summary>Sum of the <see cref="KeysDigest"/> of both, in hexadecimal digits; null in backups of earlier programs.</summary>
     public string? Digest { get; init; }

@@ -75,14 +75,15 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
                 + "(allowIncomplete=true over HTTP). Nothing was restored.");
         }
 
-        var reporter = new RestoreReporter(options.Progress, backup.Header.ExpectedBytes);
+        var size = RestoreSize.Announced(backup.Header, backup.Tenants, [.. plan.Select(p => p.Source)]);
+        var reporter = new RestoreReporter(options.Progress, size, _clock);
         var planned = plan.Select(p => TenantOrigins.WithOrigin(p.Target, backup.Header.Cluster, options)).ToList();
         var restore = await RepeatAsync(() => BeginAsync(planned, backup.Header, options, reporter, cancellationToken), reporter, cancellationToken)
             .ConfigureAwait(false);
-        var renewal = new RestoreRenewal(_parts.Records, restore, _clock, cancellationToken);
+        var renewal = new RestoreRenewal(_parts.Records, restore, reporter, _clock, cancellationToken);
         await using var renewing = renewal.ConfigureAwait(false);
         using var buffers = new ImportBuffers(Memory);
-        var requests = new ImportRequests(executor, timeout, Patience, reporter) { SharesTime = options.SharesTime };
+        var requests = new ImportRequests(executor, timeout, Patience, reporter, buffers.WindowBytes) { SharesTime = options.SharesTime };
         var (loads, isCommitting, leftOut) = (new List<TenantLoad>(), false, (IReadOnlyList<string>)[]);
         var isCommitted = default(bool?);
         try
@@ -93,7 +94,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
                     ?? new BackupTenant { Name = target.Name, Partitions = [] },
                 target,
                 buffers,
-                route => new PartitionImport(requests, route, restore.Order, backup.Header.Time.ToUnixTimeMilliseconds()))));
+                route => new PartitionImport(requests, reporter, route, restore.Order, backup.Header.Time.ToUnixTimeMilliseconds()))));
             await LoadAsync(backup, loads, revisions, options, reporter, renewal.Token).ConfigureAwait(false);
             var last = await ActivateAsync(loads, backup, revisions, options, reporter, renewal.Token).ConfigureAwait(false);
             // A renewal would delay the commit.
@@ -236,8 +237,9 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
             if (latest is not null && latest != source.Load)
                 await latest.SendAsync(cancellationToken).ConfigureAwait(false);
             (latest, partition) = (source.Load, backup.Partition);
-            await latest.AddAsync(backup.Records, source.Partition, cancellationToken).ConfigureAwait(false);
-            Report(RestoreStep.Loading);
+            var (keys, bytes) = (latest.Keys, latest.Bytes);
+            var added = await latest.AddAsync(backup.Records, source.Partition, cancellationToken).ConfigureAwait(false);
+            reporter.AddLoaded(added, latest.Keys - keys, latest.Bytes - bytes);
             read += backup.Records.Length;
             var due = TimeSpan.FromSeconds(options.MaxBytesPerSecond == 0 ? 0 : read / (double)options.MaxBytesPerSecond);
             if (due - _clock.GetElapsedTime(began) is var early && early > TimeSpan.Zero)
@@ -247,14 +249,12 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         latest?.EndPartition();
         foreach (var import in imports)
             await import.CompleteAsync(cancellationToken).ConfigureAwait(false);
-        Report(RestoreStep.Comparing);
+        reporter.BeginComparing();
         await ForEachAsync(imports, import => import.VerifyAsync(Elapsed, cancellationToken), options.SharesTime ? 1 : PartitionsAtATime)
             .ConfigureAwait(false);
-        Report(RestoreStep.Completing);
+        reporter.BeginCompleting();
 
         long Elapsed() => (long)_clock.GetElapsedTime(began).TotalMilliseconds;
-
-        void Report(RestoreStep step) => reporter.Report(step, loads.Sum(l => l.Keys), loads.Sum(l => l.Bytes));
     }
 
     /// <summary>Refuses what the cluster cannot do yet. Waits for a cluster without a level: a new one gets it within seconds.</summary>

@@ -15,10 +15,12 @@ namespace RaftKv.Hosting.Backup;
 /// convert dates, activate. Not thread-safe.
 /// </summary>
 /// <param name="requests">Sends the commands.</param>
+/// <param name="reporter">Learns how many records are compared.</param>
 /// <param name="route">The new partition.</param>
 /// <param name="number">Number of the import.</param>
 /// <param name="clock">Time of the backup. Records keep the time to live that they had then.</param>
-internal sealed class PartitionImport(ImportRequests requests, PartitionRoute route, ulong number, long clock) : IDisposable
+internal sealed class PartitionImport(ImportRequests requests, RestoreReporter reporter, PartitionRoute route, ulong number, long clock)
+    : IDisposable
 {
     /// <summary>Milliseconds by which times to live differ at most within one digest.</summary>
     private const long LifeStep = 60_000;
@@ -37,6 +39,9 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
     private PooledBuffer _records = new();
     private Task _send = Task.CompletedTask;
     private ulong _part;
+
+    // True if a part has to be sent again. The group refuses all later ones until then.
+    private volatile bool _hasGap;
 
     public PartitionRoute Route => route;
 
@@ -97,18 +102,23 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
         Bytes += record.Key.Length + record.Value.Length;
     }
 
-    /// <summary>Sends the records that were added. Waits for the previous ones only, unless the part is long.</summary>
+    /// <summary>Sends the records that were added. Waits only for room among the parts under way, unless the part is long.</summary>
     public async Task SendAsync(CancellationToken cancellationToken)
     {
         if (_records.Length == 0)
             return;
-        await _send.ConfigureAwait(false);
+        var isLong = _records.Length > LongPartBytes;
+        if (_hasGap || isLong)
+        {
+            await _send.ConfigureAwait(false);
+            _hasGap = false;
+        }
+
         var sending = _records;
-        var isLong = sending.Length > LongPartBytes;
         _records = new();
         WaitingKeys = 0;
         // Wait here and not in the request, so that the memory for waiting records is limited.
-        _send = await requests.BeginPartAsync(() => SendPartAsync(++_part, sending, cancellationToken)).ConfigureAwait(false);
+        _send = await requests.BeginPartAsync(sending.Length, () => SendPartAsync(++_part, sending, cancellationToken)).ConfigureAwait(false);
         if (isLong)
             await _send.ConfigureAwait(false);
     }
@@ -179,16 +189,35 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
             static failed => failed.Exception, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
     }
 
+    /// <summary>
+    /// Completes when the group has this part and all earlier ones. The first attempt does not wait for those. If it fails, as it does when it
+    /// overtakes one of them, the part is sent again after them.
+    /// </summary>
     private async Task SendPartAsync(ulong part, PooledBuffer records, CancellationToken cancellationToken)
     {
         using (records)
         {
-            await requests.SendBulkAsync(
-                route,
-                OperationKind.Write,
-                into => ImportCommand.Encode(into, BeginImportCommand.Backup, number, part, records.Span),
-                cancellationToken).ConfigureAwait(false);
+            var earlier = _send;
+            var isStored = false;
+            try
+            {
+                if (!earlier.IsCompleted)
+                {
+                    isStored = await requests.TryWriteAsync(route, Encode, cancellationToken).ConfigureAwait(false);
+                    if (!isStored)
+                        _hasGap = true;
+                }
+            }
+            finally
+            {
+                await earlier.ConfigureAwait(false);
+            }
+
+            if (!isStored)
+                await requests.SendBulkAsync(route, OperationKind.Write, Encode, cancellationToken).ConfigureAwait(false);
         }
+
+        void Encode(PooledBuffer into) => ImportCommand.Encode(into, BeginImportCommand.Backup, number, part, records.Span);
     }
 
     private async Task<(ContentDigest Digest, long Count)> ReadDigestAsync(long shortLife, CancellationToken cancellationToken)
@@ -205,6 +234,7 @@ internal sealed class PartitionImport(ImportRequests requests, PartitionRoute ro
             sum.Add(DigestCommand.ReadResult(answer.Result, out var count, out hasMore, out var last));
             lastKey = last;
             total += count;
+            reporter.AddCompared(count);
         }
 
         return (sum, total);

@@ -51,7 +51,7 @@ public sealed class RestoreOptions
     /// <exception cref="ArgumentOutOfRangeException">The value is lower.</exception>
     public long MaxBytesPerSecond { get; init => field = BackupOptions.CheckRate(value); }
 
-    /// <summary>Receives the progress, at most once for each MiB; null for nothing.</summary>
+    /// <summary>Receives the progress, about once for each MiB that is loaded or compared; null for nothing.</summary>
     public IProgress<RestoreProgress>? Progress { get; init; }
 
     internal bool AcceptsLossOf(BackupHeader backup) => AllowIncomplete || At == backup.Time;

@@ -48,6 +48,8 @@ internal sealed class RestoreRecords(
     /// <summary>Tells the leader of the meta group that a restore continues. Returns the new revision of its record; 0 if it was ended.</summary>
     public async Task<ulong> RenewRestoreAsync(RestoreRecord note, ulong revision, CancellationToken cancellationToken)
     {
+        if (catalogue.Executor.FeatureLevel < RestoreRecord.ProgressLevel)
+            note = note with { Progress = null };
         var renewed = await catalogue.CompareAndSetAsync(note.Key, revision, note.Write(), cancellationToken).ConfigureAwait(false);
         if (renewed != 0)
             return renewed;

@@ -13,11 +13,12 @@ internal sealed class RestoreRenewal : IAsyncDisposable
     private readonly TaskCompletionSource _stopping = new();
     private readonly Task _renewing;
 
-    public RestoreRenewal(RestoreRecords records, BegunRestore restore, ClientClock clock, CancellationToken cancellationToken)
+    public RestoreRenewal(
+        RestoreRecords records, BegunRestore restore, RestoreReporter reporter, ClientClock clock, CancellationToken cancellationToken)
     {
         _ended = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         Token = _ended.Token;
-        _renewing = RenewAsync(records, restore, clock);
+        _renewing = RenewAsync(records, restore, reporter, clock);
     }
 
     /// <summary>Fires if the caller cancels the restore, or if the cluster has ended it.</summary>
@@ -45,14 +46,15 @@ internal sealed class RestoreRenewal : IAsyncDisposable
         _ended.Cancel();
     }
 
-    private async Task RenewAsync(RestoreRecords records, BegunRestore restore, ClientClock clock)
+    private async Task RenewAsync(RestoreRecords records, BegunRestore restore, RestoreReporter reporter, ClientClock clock)
     {
         var revision = restore.Order;
         while (await Task.WhenAny(_stopping.Task, clock.DelayAsync(Interval, CancellationToken.None)).ConfigureAwait(false) != _stopping.Task)
         {
             try
             {
-                revision = await records.RenewRestoreAsync(restore.Note, revision, CancellationToken.None).ConfigureAwait(false);
+                var note = restore.Note with { Progress = reporter.Latest.Summarize() };
+                revision = await records.RenewRestoreAsync(note, revision, CancellationToken.None).ConfigureAwait(false);
             }
             catch (RaftKvException)
             {

@@ -1,17 +1,73 @@
 namespace RaftKv.Hosting.Backup;
 
-/// <summary>Reports the progress of a restore, and the reason while it waits. Thread-safe; one report at a time.</summary>
-internal sealed class RestoreReporter(IProgress<RestoreProgress>? progress, long totalBytes)
+/// <summary>Reports the progress of a restore, its time left, and the reason while it waits. Thread-safe; one report at a time.</summary>
+/// <remarks>Invariant: the percentage never falls, and reaches 100 only when all records are compared (<c>RestoreProgressTests</c>).</remarks>
+internal sealed class RestoreReporter(IProgress<RestoreProgress>? progress, RestoreSize announced, TimeProvider clock)
 {
-    private readonly Lock _gate = new();
-    private (RestoreStep Step, long Keys, long Bytes) _last;
+    /// <summary>Usual share of the loading in the time of a restore. The rest is the comparison.</summary>
+    private const double LoadShare = 0.85;
 
-    /// <summary>Reports that the restore goes on.</summary>
-    public void Report(RestoreStep step, long keys, long bytes)
+    private readonly Lock _gate = new();
+    private RestoreStep _step;
+    private RestoreSize _read;
+    private RecentRate? _rate;
+    private double? _secondsLeft;
+    private long _keys;
+    private long _bytes;
+    private long _compared;
+    private int? _percent;
+
+    /// <summary>The last report.</summary>
+    public RestoreProgress Latest { get; private set; } = new();
+
+    /// <summary>Reports that more records are read, of which these keys and bytes are loaded.</summary>
+    public void AddLoaded(RestoreSize read, long keys, long bytes)
+    {
+        // A sender that is still reading increments shows with empty pieces that it is alive.
+        if (read.Records == 0)
+            return;
+        lock (_gate)
+        {
+            _read = new(_read.Records + read.Records, _read.Bytes + read.Bytes);
+            _keys += keys;
+            _bytes += bytes;
+            // The wait for the first records, such as for the files of a long chain, says nothing about the rate.
+            _rate ??= new(clock, _read.Work);
+            var work = announced.EstimateTotal(_read)?.Work / LoadShare;
+            _secondsLeft = work is null ? null : _rate.EstimateSeconds(_read.Work, work.Value);
+            if (work is not null)
+                RaisePercent(Math.Min(LoadShare, _read.Work / work.Value));
+            Send(null);
+        }
+    }
+
+    public void BeginComparing()
     {
         lock (_gate)
         {
-            _last = (step, keys, bytes);
+            _step = RestoreStep.Comparing;
+            _rate = new(clock, 0);
+            RaisePercent(LoadShare);
+            Send(null);
+        }
+    }
+
+    public void AddCompared(long records)
+    {
+        lock (_gate)
+        {
+            _compared += records;
+            _secondsLeft = _rate!.EstimateSeconds(_compared, _read.Records) ?? _secondsLeft;
+            RaisePercent(LoadShare + ((1 - LoadShare) * _compared / Math.Max(1, _read.Records)));
+            Send(null);
+        }
+    }
+
+    public void BeginCompleting()
+    {
+        lock (_gate)
+        {
+            (_step, _percent, _secondsLeft) = (RestoreStep.Completing, 100, 0);
             Send(null);
         }
     }
@@ -23,8 +79,20 @@ internal sealed class RestoreReporter(IProgress<RestoreProgress>? progress, long
             Send(reason);
     }
 
-    private void Send(string? obstacle) => progress?.Report(new RestoreProgress
+    private void RaisePercent(double share) => _percent = Math.Clamp((int)(100 * share), _percent ?? 0, 99);
+
+    private void Send(string? obstacle)
     {
-        Step = _last.Step, Keys = _last.Keys, Bytes = _last.Bytes, TotalBytes = totalBytes, Obstacle = obstacle,
-    });
+        Latest = new RestoreProgress
+        {
+            Step = _step,
+            Keys = _keys,
+            Bytes = _bytes,
+            TotalBytes = _step == RestoreStep.Loading ? announced.EstimateTotal(_read)?.Bytes ?? 0 : _bytes,
+            Percent = _percent,
+            TimeLeft = obstacle is null && _secondsLeft < int.MaxValue ? TimeSpan.FromSeconds(_secondsLeft.Value) : null,
+            Obstacle = obstacle,
+        };
+        progress?.Report(Latest);
+    }
 }

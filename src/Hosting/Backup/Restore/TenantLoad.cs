@@ -57,10 +57,13 @@ internal sealed class TenantLoad : IDisposable
     /// <summary>
     /// Adds records of a partition in the backup, in the format of <see cref="TransferredRecords"/>. A partition with enough for an entry sends them.
     /// </summary>
-    public async Task AddAsync(ReadOnlyMemory<byte> records, BackupPartition source, CancellationToken cancellationToken)
+    /// <returns>The size of the records, including those that are not restored.</returns>
+    public async Task<RestoreSize> AddAsync(ReadOnlyMemory<byte> records, BackupPartition source, CancellationToken cancellationToken)
     {
-        while (AddUntilFull(ref records, source) is { } full)
+        var size = default(RestoreSize);
+        while (AddUntilFull(ref records, ref size, source) is { } full)
             await full.SendAsync(cancellationToken).ConfigureAwait(false);
+        return size;
     }
 
     /// <inheritdoc cref="ElementRoutes.EndPartition"/>
@@ -80,11 +83,12 @@ internal sealed class TenantLoad : IDisposable
     }
 
     /// <summary>Takes records until a partition has enough for an entry, and returns that partition; null when no record is left.</summary>
-    private PartitionImport? AddUntilFull(ref ReadOnlyMemory<byte> records, BackupPartition source)
+    private PartitionImport? AddUntilFull(ref ReadOnlyMemory<byte> records, ref RestoreSize size, BackupPartition source)
     {
         for (var read = new TransferredRecords(records.Span); read.MoveNext();)
         {
             records = records[read.Encoded.Length..];
+            size = new(size.Records + 1, size.Bytes + read.Key.Length + read.Value.Length);
             if (Route(read) is not { } import)
             {
                 _dropped.Add(read, source.LogTime);

@@ -162,7 +162,7 @@ internal static class RestoreCommand
             using var backup = await OpenAsync(target, source, wanted, master, cancellation);
             // The choice has refused an incomplete backup, unless --at names it.
             target = target with { IsIncomplete = backup.FindIncomplete(target.Tenants) is not null };
-            return await SendAsync(target, (stream, token) => backup.CopyToAsync(stream, target.Tenants, token), cancellation);
+            return await SendAsync(target, (stream, token) => backup.CopyToAsync(stream, target.Tenants, token), cancellation, backup);
         }
         catch (BackupChoiceException e)
         {
@@ -175,7 +175,8 @@ internal static class RestoreCommand
     }
 
     /// <summary>Sends a backup and returns the response. Shows the progress meanwhile.</summary>
-    private static async Task<string> SendAsync(Target target, Func<Stream, CancellationToken, Task> write, CancellationToken cancellation)
+    private static async Task<string> SendAsync(
+        Target target, Func<Stream, CancellationToken, Task> write, CancellationToken cancellation, ChosenBackup? files = null)
     {
         var id = Guid.NewGuid().ToString("N");
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
@@ -190,7 +191,7 @@ internal static class RestoreCommand
                 if (await FindStatusAsync(target.Endpoint, id, cancellation) is not { } status)
                     continue;
                 problem = status.Problem;
-                progress.Report(Describe(status));
+                progress.Report(files?.Preparation ?? status.ToProgress().ToString());
             }
         }
 
@@ -227,14 +228,6 @@ internal static class RestoreCommand
             return null;
         }
     }
-
-    private static string Describe(RestoreStatus status) => status.Obstacle is { } obstacle ? $"waiting: {obstacle}" : status.Step switch
-    {
-        "loading" when status.TotalBytes > 0 => $"{Cell.ShortBytes(status.Bytes)} of about {Cell.ShortBytes(status.TotalBytes)} are loaded",
-        "loading" => $"{Cell.ShortBytes(status.Bytes)} are loaded",
-        "comparing" => $"comparing {Terminal.Count(status.Keys, "key")} with the backup",
-        _ => "completing",
-    };
 
     private static void Show(RestoreReport report)
     {

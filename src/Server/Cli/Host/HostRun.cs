@@ -66,7 +66,11 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
         try
         {
             foreach (var options in nodes)
-                started.Add(await RaftKvNode.StartAsync(options, loggers, signals.Token));
+            {
+                started.Add(new RaftKvNode(options));
+                await OpenAsync(started[^1], loggers, certificate, signals.Token);
+            }
+
             var budgets = started.ConvertAll(node => node.Runtime.Memory);
             using var garbage = GarbageLimit.Start(() => budgets.Sum(budget => budget.Limit - budget.BytesOf(MemoryPart.Pages)));
             using var export = settings.Otlp == OtlpExport.None
@@ -122,6 +126,22 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
             // In parallel: a node that transfers its leaderships needs the other nodes.
             await Task.WhenAll(started.Select(n => n.StopAsync()));
         }
+    }
+
+    /// <summary>Starts a node. While it waits for its initial restore, the HTTP ports answer probes and show the progress.</summary>
+    private async Task OpenAsync(RaftKvNode node, ILoggerFactory loggers, CertificateFiles? certificate, CancellationToken cancellation)
+    {
+        var opening = node.Lifecycle.OpenAsync(loggers, cancellation);
+        if (await Task.WhenAny(opening, node.Lifecycle.Restoring) != opening)
+        {
+            await using var probes = ProbeHost.Build(context => HttpApi.AnswerAsRestoring(context, node.DescribeReadiness()), endpoints, certificate);
+            await StartAsync(probes, cancellation);
+            await opening;
+            using var drain = new CancellationTokenSource(RespListeners.FailedDrainTime);
+            await probes.StopAsync(drain.Token);
+        }
+
+        await opening;
     }
 
     /// <summary>Refuses addresses that conflict with each other.</summary>

@@ -1,4 +1,5 @@
 using System.Globalization;
+using RaftKv.Engine;
 
 namespace RaftKv.Server.Cli.Tables;
 
@@ -7,8 +8,6 @@ namespace RaftKv.Server.Cli.Tables;
 /// <param name="Fit">How the cell fits into a narrow column of a terminal.</param>
 internal readonly record struct Cell(string Text, Fit Fit = Fit.Shorten)
 {
-    private static readonly string[] ByteUnits = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
-
     /// <summary>Text in a terminal; the same text by default.</summary>
     public string Shown { get => field ?? Text; init; }
 
@@ -40,15 +39,8 @@ internal readonly record struct Cell(string Text, Fit Fit = Fit.Shorten)
         return new(string.Join(' ', numbers)) { Shown = string.Join(' ', ranges) };
     }
 
-    /// <summary>Describes bytes with three digits: 999 B, 1.25 kB, 12.5 MB.</summary>
-    public static string ShortBytes(long bytes)
-    {
-        var (value, unit) = ((double)bytes, 0);
-        for (; value >= 999.5; value /= 1000)
-            unit++;
-        var format = unit == 0 || value >= 99.95 ? "0" : value >= 9.995 ? "0.#" : "0.##";
-        return $"{value.ToString(format, CultureInfo.InvariantCulture)} {ByteUnits[unit]}";
-    }
+    /// <inheritdoc cref="SizeText.Of"/>
+    public static string ShortBytes(long bytes) => SizeText.Of(bytes);
 
     private static IEnumerable<(uint First, uint Last)> RangesOf(List<uint> sorted)
     {
