@@ -10,6 +10,7 @@ using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.State.Transactions;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
@@ -43,6 +44,7 @@ public sealed class LostGroupTests
         var directory = cluster.DirectoryOf(0) + "-backups";
         var before = await _node.BackupAsync(directory);
         await StopAsync(cluster);
+        var atLoss = RevisionClock.At(Ambient.Time.GetUtcNow().ToUnixTimeMilliseconds());
         await GiveUpAsync(cluster);
 
         var listed = await _node.Tenants.ListAsync().ToDictionaryAsync(t => t.Name);
@@ -53,7 +55,7 @@ public sealed class LostGroupTests
         Assert.Equal([2u], (await BackupVerification.RunAsync(directory)).RestorePoints[1].LostGroups);
         await Assert.ThrowsAsync<GroupChangeException>(() => _node.Groups.RemoveAsync(2));
         await _node.Tenants.DropAsync("gone");
-        Assert.True((await (await CreateAsync("gone", 3)).GetAsync("k"))!.Value.Revision > revision + (1UL << 39));
+        Assert.True((await (await CreateAsync("gone", 3)).GetAsync("k"))!.Value.Revision > Math.Max(revision, atLoss));
 
         await _node.RestoreAsync(directory, new() { Tenants = ["sound"], Replace = true });
         await AssertRefusedAsync(directory, new() { Replace = true }, "the last backup with all its keys");

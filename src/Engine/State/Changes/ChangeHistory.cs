@@ -77,7 +77,7 @@ public sealed class ChangeHistory : IDisposable
     internal ulong Read(uint partition, ulong from, ulong current, in ChangeFilter filter, uint maxBytes, PooledBuffer into) =>
         _histories.TryGetValue(partition, out var history) ? history.Read(from, current, filter, maxBytes, into) : current;
 
-    /// <summary>See <see cref="PartitionHistory.ReadNewest"/>. The next group would not know the skipped revisions, so it begins after them.</summary>
+    /// <summary>See <see cref="PartitionHistory.ReadNewest"/>. It begins after skipped revisions, which no other group knows.</summary>
     internal ulong ReadNewest(Partition partition, uint maxBytes, PooledBuffer into) =>
         _histories.TryGetValue(partition.Number, out var history)
             ? Math.Max(history.ReadNewest(maxBytes, into), history.SkippedUntil)

@@ -133,8 +133,9 @@ internal sealed class GuardedKeys(IGroupState state, RecordWriter records)
         return true;
     }
 
-    /// <summary>Writes <see cref="PartitionGuards.FirstValidToken"/>. The caller loads the guards afterwards.</summary>
-    public void EndTokensBelow(uint partition, ulong token, ulong revision) => Write(partition, Of(partition).WithFirstValidToken(token), revision);
+    /// <summary>Sets <see cref="PartitionGuards.FirstValidToken"/> at once, for tokens that are invalid even if the entry is undone.</summary>
+    public void EndTokensBelow(uint partition, ulong token, ulong revision) =>
+        Write(partition, _partitions[partition] = Of(partition).WithFirstValidToken(token), revision);
 
     public void Load()
     {

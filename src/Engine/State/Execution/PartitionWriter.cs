@@ -30,6 +30,9 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
     /// </summary>
     private const long MaxRenewedBytes = 512 << 10;
 
+    /// <summary>The offset that the last <see cref="RaiseAll"/> has stored.</summary>
+    public ulong RaisedOffset { get; private set; }
+
     private Space Users => new(context.PartitionNumber, Keyspace.User);
 
     /// <summary>
@@ -71,8 +74,9 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
             }
         }
 
+        RaisedOffset = Math.Max(partitions.LeastOffset ?? 0, Math.Max(revision, context.Index) - context.Index);
         context.Scratch.Clear();
-        context.Scratch.WriteUInt64(Math.Max(partitions.LeastOffset ?? 0, Math.Max(revision, context.Index) - context.Index));
+        context.Scratch.WriteUInt64(RaisedOffset);
         context.Records.Write(Keyspace.System, PartitionTable.LeastOffsetKey, new RecordHeader(context.Index, 0), context.Scratch.Span);
     }
 

@@ -26,15 +26,13 @@ public sealed partial class StateMachine
         _context.Locks.EndAll();
         foreach (var partition in Level >= RevisionClock.Level ? _partitions.All.Keys : [])
             _context.Guards.EndTokensBelow(partition, index, index);
-        _context.Guards.Load();
         State.CompleteEntry(Applied with { Index = index });
     }
 
-    private void LoadRaisedRevisions(ulong index)
+    private void ShowRaisedRevisions(ulong index)
     {
         var before = _partitions.All;
-        _partitions.Load(State);
-        _context.Guards.Load();
+        _partitions.SetLeastOffset(_context.PartitionWriter.RaisedOffset);
         foreach (var partition in before.Values.OrderBy(p => p.Number))
             History.OnRaised(index, partition, _partitions.Raise(partition).Offset);
     }

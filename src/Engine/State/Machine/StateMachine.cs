@@ -412,7 +412,7 @@ public sealed partial class StateMachine : IDisposable
             ApplyIfResultFits(command, session, 0);
         _context.Work.BeginLastSlice();
         if (_context.Records.HasChangedSystemRecord && CommandEnvelope.Kind(command) == CommandKind.RaiseRevisions)
-            LoadRaisedRevisions(position.Index);
+            ShowRaisedRevisions(position.Index);
         ShowToReaders();
         // Loaded from the state, because the change may have been rolled back.
         if (_context.Records.HasChangedSystemRecord)

@@ -91,6 +91,15 @@ internal sealed class PartitionTable
         _droppedOffset = ReadDroppedOffset(state);
     }
 
+    /// <summary>Follows a change of the record of <see cref="LeastOffset"/>, without reading from disk.</summary>
+    public void SetLeastOffset(ulong offset)
+    {
+        LeastOffset = offset;
+        _own = Raise(_own);
+        foreach (var (number, partition) in _partitions)
+            _partitions[number] = Raise(partition);
+    }
+
     public void Reload(IGroupState state, uint number)
     {
         if (number == 0)

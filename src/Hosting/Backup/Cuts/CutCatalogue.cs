@@ -2,7 +2,10 @@ using System.Globalization;
 using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Cuts;
+using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting.Tenants;
@@ -137,7 +140,11 @@ internal sealed class CutCatalogue(IReadOnlyList<GroupAtCut> groups, Func<uint, 
     private CutPartition Place(GroupAtCut group, PartitionAtCut partition)
     {
         _places[partition.Number] = group;
-        return new CutPartition(partition.Number, partition.Revision, group.LogTime, partition.Keys, partition.Bytes, partition.Guards)
+        // The first valid token stays out of the backup, because a restore sets its own.
+        using var guards = new PooledBuffer();
+        Invariant.That(PartitionGuards.TryRead(partition.Guards, out var stored), $"the guards of partition {partition.Number} are damaged");
+        stored.Write(guards);
+        return new CutPartition(partition.Number, partition.Revision, group.LogTime, partition.Keys, partition.Bytes, guards.Span.ToArray())
         {
             WallLead = group.WallLead,
             StateHash = group.StateHash,

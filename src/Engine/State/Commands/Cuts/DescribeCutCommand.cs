@@ -1,7 +1,6 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
-using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.Store;
 
@@ -76,12 +75,6 @@ public static class DescribeCutCommand
             {
                 if (records?.MoveNext() is true)
                     records.Read(guards);
-            }
-
-            if (PartitionGuards.TryRead(guards.Span, out var stored))
-            {
-                guards.Clear();
-                stored.Write(guards);
             }
 
             var keys = spaces.GetValueOrDefault(new Space(partition.Number, Keyspace.User));
