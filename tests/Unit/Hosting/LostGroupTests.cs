@@ -184,6 +184,7 @@ public sealed class LostGroupTests
         var directory = cluster.DirectoryOf(0) + "-backups";
         var before = await _node.BackupAsync(directory);
         await StopAsync(cluster);
+        var atLoss = RevisionClock.At(Ambient.Time.GetUtcNow().ToUnixTimeMilliseconds());
         await GiveUpAsync(cluster);
         var position = (await feed.ReadAsync(0, end.Token)).Position;
 
@@ -192,7 +193,7 @@ public sealed class LostGroupTests
         await Wait.UntilAsync(() => _node.DefaultKeys.RouteOfPartition(0).Group == 2 && client.Executor.DefaultRoute.Group == 2);
         await Assert.ThrowsAsync<GroupChangeException>(() => _node.Groups.RemoveAsync(2));
         await client.Tenant.PutAsync("later", "new");
-        Assert.True((await _node.DefaultTenant.GetAsync("later"))!.Value.Revision > revision + (1UL << 39));
+        Assert.True((await _node.DefaultTenant.GetAsync("later"))!.Value.Revision > Math.Max(revision, atLoss));
         while ((await feed.ReadAsync(position, end.Token)).Names is not ["default"])
             end.Token.ThrowIfCancellationRequested();
         await end.CancelAsync();

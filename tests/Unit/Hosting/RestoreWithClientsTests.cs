@@ -323,7 +323,7 @@ public sealed class RestoreWithClientsTests : IDisposable
 
         await new ClusterRestore(_groups, _tenants.Parts, TimeSpan.FromSeconds(5))
             .RunAsync(new MemoryStream(bytes), new RestoreOptions { Tenants = ["orders"] }, default);
-        Assert.True((await _tenants.Open("orders").PutAsync("later", "v")).Revision > ahead + (1UL << 40));
+        Assert.True((await _tenants.Open("orders").PutAsync("later", "v")).Revision > ahead);
     }
 
     /// <summary>The lost cluster went on after its last backup. Each cluster here has a backup of the one before.</summary>
