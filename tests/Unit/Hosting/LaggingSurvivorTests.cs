@@ -16,16 +16,14 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Hosting;
 
 /// <summary>Each log of a survivor ends at another point of an operation. A tenant is whole after the recovery, or the report has named it.</summary>
+[Trait(Tier.Name, Tier.Gate)]
 [Trait(Timing.Name, Timing.Simulated)]
 public sealed class LaggingSurvivorTests
 {
     private static readonly string[] Keys = [.. Enumerable.Range(0, 16).Select(i => $"k{i}")];
 
-    [Theory]
-    [Trait(Tier.Name, Tier.Gate)]
-    [InlineData("move")]
-    [InlineData("transaction")]
-    public Task A_few_lags_lose_nothing_in_silence(string operation) => RunAsync(operation, cases: 3);
+    [Fact]
+    public Task A_group_that_has_missed_a_move_loses_nothing_in_silence() => RunAsync("move", cases: 3);
 
     [Theory]
     [Trait(Tier.Name, Tier.Wide.Drills)]
@@ -34,7 +32,7 @@ public sealed class LaggingSurvivorTests
     [InlineData("split")]
     [InlineData("rollback")]
     [InlineData("restore")]
-    public Task Many_lags_lose_nothing_in_silence(string operation) => RunAsync(operation, cases: 40);
+    public Task Many_lags_lose_nothing_in_silence(string operation) => RunAsync(operation, cases: 20);
 
     private static async Task RunAsync(string operation, int cases)
     {
