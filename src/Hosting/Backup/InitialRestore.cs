@@ -36,7 +36,7 @@ internal sealed partial class InitialRestore(
     // The files of the present attempt; null until they are chosen.
     private volatile ChosenBackup? _chosen;
 
-    /// <summary>Receives the reason why the node is not ready, while a restore is due or runs. It names no path and no tenant.</summary>
+    /// <summary>Receives the reason why the node is not ready, until the cluster is restored. It names no path and no tenant.</summary>
     public Action<string>? OnWaiting { get; init; }
 
     /// <summary>Returns when the cluster has been restored by any node, or has other data.</summary>
@@ -108,6 +108,7 @@ internal sealed partial class InitialRestore(
         }
         catch (RaftKvException e)
         {
+            OnWaiting?.Invoke("this node waits for the cluster, to learn whether it is restored");
             LogSometimes(e.Message);
             return null;
         }
@@ -134,7 +135,7 @@ internal sealed partial class InitialRestore(
         }
         catch (RaftKvException e)
         {
-            LogSometimes(e.Message);
+            LogWaiting(logger, path, e.Message);
             if (++_attempts == MaxAttempts)
                 _failure = e;
         }

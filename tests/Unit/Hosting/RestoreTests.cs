@@ -140,6 +140,17 @@ public sealed class RestoreTests : IDisposable
     }
 
     [Fact]
+    public async Task The_progress_of_the_comparison_leaves_out_keys_that_expire_soon()
+    {
+        var (backup, reports) = (new MemoryBackup(), new List<RestoreProgress>());
+        var tenant = backup.Add("default", null);
+        for (var i = 0; i < 20; i++)
+            backup.Put(tenant, $"k{i}", "v", timeToLive: i == 0 ? 0 : 90_000);
+        await RestoreAsync(backup, new RestoreOptions { Progress = new SynchronousProgress(reports.Add) });
+        Assert.Equal(99, reports.Last(report => report.Step == RestoreStep.Comparing).Percent);
+    }
+
+    [Fact]
     public async Task Requests_for_the_default_tenant_are_refused_in_words_during_its_restore()
     {
         var refusals = new List<string>();

@@ -179,6 +179,32 @@ public sealed class InitialRestoreTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_node_without_a_majority_says_that_it_waits_for_the_cluster()
+    {
+        await using var cluster = await TestCluster.StartAsync(3);
+        await cluster.Nodes[1].KillAsync();
+        await cluster.Nodes[2].KillAsync();
+        var (node, reasons) = (cluster.Nodes[0].Node, new List<string>());
+        await Wait.UntilAsync(() => !node.IsReady);
+        var restore = new InitialRestore(node.Parts.Tenants, node.Parts.Backups, node.Options, Backups, _log) { OnWaiting = reasons.Add };
+        await Assert.ThrowsAsync<RaftKvStartException>(() => restore.RunAsync(Task.FromResult("the test ends"), default));
+        Assert.StartsWith("this node waits for the cluster", Assert.Single(reasons), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task The_log_has_the_reason_of_a_failed_attempt()
+    {
+        RaftKvNode? node = null;
+        var objects = new MemoryObjects { BeforeRequest = async (_, _) => await node!.DefaultTenant.PutAsync("k", "mine") };
+        foreach (var file in Directory.GetFiles(Backups))
+            objects.Objects[Path.GetFileName(file)] = await File.ReadAllBytesAsync(file);
+        await using var cluster = await TestCluster.StartAsync(1, o => o.BackupStores = [objects.Store]);
+        node = cluster.Nodes[0].Node;
+        await new InitialRestore(node.Parts.Tenants, node.Parts.Backups, node.Options, "s3://b", _log).RunAsync(node.Failure, default).WithPatience();
+        Assert.Contains("The default tenant has 1 key", string.Concat(_log.Lines), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_write_to_a_tenant_that_was_opened_by_name_waits_for_the_restore()
     {
         var options = SmallNode.Options(_home);

@@ -249,7 +249,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         latest?.EndPartition();
         foreach (var import in imports)
             await import.CompleteAsync(cancellationToken).ConfigureAwait(false);
-        reporter.BeginComparing();
+        reporter.BeginComparing(imports.Sum(import => import.CountComparable(Elapsed())));
         await ForEachAsync(imports, import => import.VerifyAsync(Elapsed, cancellationToken), options.SharesTime ? 1 : PartitionsAtATime)
             .ConfigureAwait(false);
         reporter.BeginCompleting();

@@ -130,6 +130,9 @@ internal sealed class PartitionImport(ImportRequests requests, RestoreReporter r
         await _send.ConfigureAwait(false);
     }
 
+    /// <summary>Returns the number of records that count in a comparison this many milliseconds after the import began.</summary>
+    public long CountComparable(long elapsed) => FindLasting((elapsed + LifeStep) / LifeStep).Sum(sent => sent.Count);
+
     /// <summary>
     /// Reads all records again and compares them with the sent ones. Records that may expire meanwhile do not count.
     /// </summary>
@@ -142,7 +145,7 @@ internal sealed class PartitionImport(ImportRequests requests, RestoreReporter r
         {
             var lastShort = (elapsed() + margin) / LifeStep;
             var (expected, count) = (default(ContentDigest), 0L);
-            foreach (var sent in _sent.Where(s => s.Key == -1 || s.Key > lastShort).Select(s => s.Value))
+            foreach (var sent in FindLasting(lastShort))
             {
                 expected.Add(sent.Digest);
                 count += sent.Count;
@@ -219,6 +222,9 @@ internal sealed class PartitionImport(ImportRequests requests, RestoreReporter r
 
         void Encode(PooledBuffer into) => ImportCommand.Encode(into, BeginImportCommand.Backup, number, part, records.Span);
     }
+
+    private IEnumerable<(long Count, ContentDigest Digest)> FindLasting(long lastShort) =>
+        _sent.Where(s => s.Key == -1 || s.Key > lastShort).Select(s => s.Value);
 
     private async Task<(ContentDigest Digest, long Count)> ReadDigestAsync(long shortLife, CancellationToken cancellationToken)
     {

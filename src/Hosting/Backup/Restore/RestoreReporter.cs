@@ -14,6 +14,7 @@ internal sealed class RestoreReporter(IProgress<RestoreProgress>? progress, Rest
     private double? _secondsLeft;
     private long _keys;
     private long _bytes;
+    private long _comparable;
     private long _compared;
     private int? _percent;
 
@@ -41,11 +42,12 @@ internal sealed class RestoreReporter(IProgress<RestoreProgress>? progress, Rest
         }
     }
 
-    public void BeginComparing()
+    /// <summary>Reports that the comparison of this many records begins.</summary>
+    public void BeginComparing(long records)
     {
         lock (_gate)
         {
-            _step = RestoreStep.Comparing;
+            (_step, _comparable) = (RestoreStep.Comparing, records);
             _rate = new(clock, 0);
             RaisePercent(LoadShare);
             Send(null);
@@ -57,8 +59,8 @@ internal sealed class RestoreReporter(IProgress<RestoreProgress>? progress, Rest
         lock (_gate)
         {
             _compared += records;
-            _secondsLeft = _rate!.EstimateSeconds(_compared, _read.Records) ?? _secondsLeft;
-            RaisePercent(LoadShare + ((1 - LoadShare) * _compared / Math.Max(1, _read.Records)));
+            _secondsLeft = _rate!.EstimateSeconds(_compared, _comparable) ?? _secondsLeft;
+            RaisePercent(LoadShare + ((1 - LoadShare) * _compared / Math.Max(1, _comparable)));
             Send(null);
         }
     }

@@ -71,8 +71,7 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
                 await OpenAsync(started[^1], loggers, certificate, signals.Token);
             }
 
-            var budgets = started.ConvertAll(node => node.Runtime.Memory);
-            using var garbage = GarbageLimit.Start(() => budgets.Sum(budget => budget.Limit - budget.BytesOf(MemoryPart.Pages)));
+            using var garbage = LimitGarbage(started);
             using var export = settings.Otlp == OtlpExport.None
                 ? null
                 : new OtlpExport(settings.Otlp, started[0].Name, started.Select(n => n.Metrics), loggers.CreateLogger<OtlpExport>());
@@ -134,6 +133,7 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
         var opening = node.Lifecycle.OpenAsync(loggers, cancellation);
         if (await Task.WhenAny(opening, node.Lifecycle.Restoring) != opening)
         {
+            using var garbage = LimitGarbage([node]);
             await using var probes = ProbeHost.Build(context => HttpApi.AnswerAsRestoring(context, node.DescribeReadiness()), endpoints, certificate);
             await StartAsync(probes, cancellation);
             await opening;
@@ -142,6 +142,12 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
         }
 
         await opening;
+    }
+
+    private static Timer LimitGarbage(List<RaftKvNode> started)
+    {
+        var budgets = started.ConvertAll(node => node.Runtime.Memory);
+        return GarbageLimit.Start(() => budgets.Sum(budget => budget.Limit - budget.BytesOf(MemoryPart.Pages)));
     }
 
     /// <summary>Refuses addresses that conflict with each other.</summary>

@@ -43,7 +43,7 @@ public sealed class RestoreProgressTests
         var reporter = new RestoreReporter(null, new(4_000, 0), _clock);
         Load(reporter, pieces: 2);
         reporter.AddLoaded(new(2_000, 8_000_000), 2_000, 8_000_000);
-        reporter.BeginComparing();
+        reporter.BeginComparing(4_000);
         _clock.Advance(TimeSpan.FromSeconds(10));
         reporter.AddCompared(1_000);
         Assert.Equal("88 %, about 30 s left: comparing 10 MB with the backup", RestoreStatus.Of(reporter.Latest).ToProgress().ToString());

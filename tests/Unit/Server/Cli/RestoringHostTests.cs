@@ -33,6 +33,7 @@ public sealed class RestoringHostTests : IDisposable
             served = await GetAsync("/v1/tenants/default/keys/k");
             node.Runtime.Fail("the test ends");
         });
+        await Wait.UntilAsync(async () => (await GetAsync("/readyz")).Contains("restores", StringComparison.Ordinal));
         await Wait.UntilAsync(async () => await GetAsync("/healthz") is ['2', ..]);
         string[] answers = [await GetAsync("/readyz"), await GetAsync("/servingz"), await GetAsync("/v1/tenants/default/keys/k")];
         released.SetResult();
