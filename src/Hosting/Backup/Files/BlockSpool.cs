@@ -77,12 +77,25 @@ internal sealed class BlockSpool(int memoryBytes, Func<Stream> createFile) : IDi
         // Each block has passed through this buffer, so it fits.
         var frame = _frame.GetSpan();
         _file!.Position = offset;
-        _file.ReadExactly(frame[..HeadBytes]);
+        Fill(frame[..HeadBytes]);
         var length = MemoryMarshal.Read<int>(frame);
         if ((uint)length > frame.Length - HeadBytes - FileCipher.SealBytes)
             throw Damaged();
-        _file.ReadExactly(frame.Slice(HeadBytes, length + FileCipher.SealBytes));
+        Fill(frame.Slice(HeadBytes, length + FileCipher.SealBytes));
         var body = frame.Slice(HeadBytes, length);
         return Cipher.TryOpen(body, frame[(HeadBytes + length)..], frame[..HeadBytes], body) ? frame : throw Damaged();
+    }
+
+    private void Fill(Span<byte> buffer)
+    {
+        try
+        {
+            _file!.ReadExactly(buffer);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // A verification would take these exceptions for damage of a backup.
+            throw new TemporaryFileException($"a temporary file cannot be read: {e.Message}");
+        }
     }
 }

@@ -5,6 +5,7 @@ namespace RaftKv.Hosting.Backup;
 /// <summary>
 /// Temporary bytes in files without names. If a directory is missing, read-only or short of space, they continue in the next one. Each write
 /// appends. Not thread-safe.
+/// Invariant: a disk keeps ample space, or as much as the file has, because a node on it needs space for writes (<c>RecordSorterTests</c>).
 /// </summary>
 /// <param name="directories">The directories, the best one first.</param>
 /// <param name="freeBytes">Replaces the free space of a directory in tests.</param>
@@ -48,7 +49,7 @@ internal sealed class TemporaryFile(IReadOnlyList<string> directories, Func<stri
     {
         for (; _choices.TryPeek(out var choice); _choices.Dequeue())
         {
-            _canContinuePart = TryAppend(choice.Directory, choice.Reserve, buffer);
+            _canContinuePart = TryAppend(choice.Directory, Math.Clamp(_length + buffer.Length, choice.Reserve, AmpleBytes), buffer);
             if (_canContinuePart)
                 return;
         }

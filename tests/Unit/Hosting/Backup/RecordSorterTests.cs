@@ -56,6 +56,28 @@ public sealed class RecordSorterTests : IDisposable
     }
 
     [Fact]
+    public void A_failed_read_of_the_file_is_no_problem_of_a_backup()
+    {
+        var file = new MemoryStream();
+        using var spool = new BlockSpool(0, () => file);
+        using var block = new PooledBuffer();
+        spool.Add(new byte[100]);
+        file.SetLength(file.Length - 1);
+        var position = 0L;
+        Assert.False(StoredBackup.IsProblemOfFile(Assert.Throws<TemporaryFileException>(() => spool.Read(ref position, block))));
+    }
+
+    [Fact]
+    public void A_temporary_file_leaves_half_of_a_small_disk_that_has_all_its_directories()
+    {
+        var (free, block) = (40L << 20, new byte[2 << 20]);
+        using var file = new TemporaryFile([_home, Directory.CreateDirectory(Path.Combine(_home, "tmp")).FullName], _ => free);
+        for (; free > 20L << 20; free -= block.Length)
+            file.Write(block);
+        Assert.Throws<TemporaryFileException>(() => file.Write(block));
+    }
+
+    [Fact]
     public void A_temporary_file_continues_in_the_next_directory_with_room()
     {
         string[] directories = [Path.Combine(_home, "missing"), Directory.CreateDirectory(Path.Combine(_home, "small")).FullName, _home];
