@@ -15,6 +15,9 @@ internal static class CatalogueKeys
     /// <summary>Key of the number by which backups know the cluster.</summary>
     public static readonly byte[] BackupCluster = "backup-cluster"u8.ToArray();
 
+    /// <summary>Key of the time of the last recovery from a survivor, in Unix milliseconds. Each recovery raises it.</summary>
+    public static readonly byte[] RecoveredAt = "recovered-at"u8.ToArray();
+
     /// <summary>Key of the secret that signs the receipts of writes.</summary>
     public static readonly byte[] ReceiptKey = "receipt-key"u8.ToArray();
 

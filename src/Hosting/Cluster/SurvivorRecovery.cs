@@ -1,3 +1,4 @@
+using System.Globalization;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Clock;
@@ -266,6 +267,10 @@ internal sealed class SurvivorRecovery
         ]);
 
         var update = new CatalogueUpdate().Put(CatalogueKeys.Members, alone.Write()).Put(CatalogueKeys.Groups, map.Write());
+        // The lost majority has the same id in backups, and can return to the same archive.
+        var recovered = await catalogue.ReadAsync(CatalogueKeys.RecoveredAt, Catalogue.Text, cancellationToken).ConfigureAwait(false);
+        var previous = long.Parse(recovered?.Record ?? "0", CultureInfo.InvariantCulture);
+        update.Put(CatalogueKeys.RecoveredAt, (ulong)Math.Max(previous + 1, MonotonicClock.Current.UnixMilliseconds));
         await catalogue.TryWriteAsync(update, cancellationToken).ConfigureAwait(false);
         await runtime.SetGroupsAsync(map).ConfigureAwait(false);
         await AwaitAppliedAsync(runtime, cancellationToken).ConfigureAwait(false);

@@ -12,6 +12,24 @@ namespace RaftKv.Tests.Unit.Hosting;
 [Trait(Timing.Name, Timing.Simulated)]
 public sealed class RecoveryAfterRestoreTests
 {
+    [Fact]
+    public async Task Backups_keep_their_id_through_a_recovery_and_get_its_time()
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.StartAllAsync();
+        await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WithPatience();
+        var before = await cluster[0].Parts.Backups.OpenAsync(default);
+        for (var i = 2; i >= 0; i--)
+            await cluster.StopAsync(i);
+        await SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(default).WithPatience();
+        var survivor = await cluster.StartAsync(0);
+        await survivor.FirstReady.WithPatience();
+        var after = await survivor.Parts.Backups.OpenAsync(default);
+        Assert.Equal(before.Cluster, after.Cluster);
+        Assert.Null(before.RecoveredAt);
+        Assert.NotNull(after.RecoveredAt);
+    }
+
     /// <summary>Revisions far ahead of the date would stay above those of a later restore.</summary>
     [Fact]
     public async Task A_recovery_raises_the_revisions_of_restored_and_new_tenants_to_the_clock()

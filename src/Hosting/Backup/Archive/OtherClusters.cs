@@ -75,10 +75,14 @@ internal sealed partial class OtherClusters(BackupDirectory first, ArchiveOption
 
     private void Examine(BackupHeader header)
     {
-        if (header.Cluster == backup.Cluster || header.Archive is null)
+        if ((header.Cluster == backup.Cluster && header.RecoveredAt == backup.RecoveredAt) || header.Archive is null)
             return;
+        var advice = header.Cluster != backup.Cluster ? $"this cluster is {backup.Cluster}. Give each cluster its own archive"
+            : $"it was {BackupSource.DescribeRecovery(header.RecoveredAt)}, and this cluster, with the same id, was "
+                + $"{BackupSource.DescribeRecovery(backup.RecoveredAt)}. Stop the nodes that the recovery has replaced, "
+                + "or give a copy its own archive";
         var text = $"another cluster writes to the archive in {options.Directory}: {PrintableText.Of(header.Cluster)} "
-            + $"({string.Join("; ", BackupSource.Describe(header))}); this cluster is {backup.Cluster}. Give each cluster its own archive";
+            + $"({string.Join("; ", BackupSource.Describe(header))}); {advice}";
         if (Problem is null)
             LogFound(logger, text);
         _last = new(backup.Clock.GetTimestamp(), text);

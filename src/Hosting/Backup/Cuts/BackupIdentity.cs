@@ -25,4 +25,9 @@ internal static class BackupIdentity
             return number;
         }
     }
+
+    /// <summary>Reads <see cref="BackupHeader.RecoveredAt"/>. It does not change while a node runs.</summary>
+    public static async Task<DateTimeOffset?> ReadRecoveryTimeAsync(this Catalogue catalogue, CancellationToken cancellationToken) =>
+        await catalogue.ReadAsync(CatalogueKeys.RecoveredAt, Catalogue.Text, cancellationToken).ConfigureAwait(false) is { } stored
+            ? DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(stored.Record, CultureInfo.InvariantCulture)) : null;
 }

@@ -17,6 +17,9 @@ internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, MasterKey?
 
     public string Cluster { get; } = cluster.ToString("x16", CultureInfo.InvariantCulture);
 
+    /// <inheritdoc cref="BackupHeader.RecoveredAt"/>
+    public DateTimeOffset? RecoveredAt { get; init; }
+
     public MasterKey? Master => master;
 
     public TimeProvider Clock => clock;
@@ -65,7 +68,7 @@ internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, MasterKey?
     /// <summary>Returns the header of a new backup.</summary>
     public BackupHeader Describe(IClusterCut cut) => new()
     {
-        Id = Ambient.NewGuid(), Cluster = Cluster, Source = _source, Time = cut.Time, ClusterTime = cut.ClusterTime,
+        Id = Ambient.NewGuid(), Cluster = Cluster, RecoveredAt = RecoveredAt, Source = _source, Time = cut.Time, ClusterTime = cut.ClusterTime,
         Needs = Math.Max(BackupFormat.FirstLevel, cut.Level), PauseMs = cut.Pause.TotalMilliseconds,
     };
 

@@ -28,6 +28,12 @@ internal sealed record BackupHeader : CatalogueObject
     /// <summary>Tells an operator which cluster that is; null in backups of earlier programs.</summary>
     public BackupSource? Source { get; init; }
 
+    /// <summary>
+    /// Time of the cluster's last recovery from a survivor; null without one, and in backups of earlier programs. It tells the recovered cluster
+    /// from its former members, which have the same id.
+    /// </summary>
+    public DateTimeOffset? RecoveredAt { get; init; }
+
     /// <summary>The moment of the data, by the clock of the node that made the backup.</summary>
     public required DateTimeOffset Time { get; init; }
 

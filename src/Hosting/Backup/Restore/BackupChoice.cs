@@ -8,6 +8,7 @@ namespace RaftKv.Hosting.Backup;
 /// Chooses the moment of a directory that a restore takes, for the command line and for .NET.
 /// Invariant: if an unreadable or missing file may have the wanted moment, an earlier moment is taken only by its exact time
 /// (<c>BackupChoiceTests</c>).
+/// Invariant: once former members have written after a recovery, a moment is taken only by its exact time (<c>RestorePointChoiceTests</c>).
 /// </summary>
 /// <param name="directory">The backups.</param>
 /// <param name="wanted">Time, cluster and tenants.</param>
@@ -29,11 +30,12 @@ internal sealed class BackupChoice(BackupDirectory directory, RestoreOptions wan
     {
         var all = FindMomentsOfCluster();
         // The user compares with the times that are shown, also if a clock was wrong.
-        if (wanted.At is not null)
-            all = [.. all.OrderBy(m => m.Header.Time)];
+        // Without a time, the last recovery counts first: the cluster's time of a survivor or a copy can be behind that of earlier backups.
+        all = [.. all.OrderBy(m => wanted.At is null ? m.Header.RecoveredAt : m.Header.Time)];
         // A backup of some tenants does not take the place of one of all tenants.
         if (wanted.Tenants.Count == 0 && all.Exists(m => !m.Header.IsPartial))
             all.RemoveAll(m => m.Header.IsPartial);
+        ThrowIfForked(all);
         for (var earlier = FindMomentsUpToTime(all); ;)
         {
             var moment = earlier[^1];
@@ -107,6 +109,25 @@ internal sealed class BackupChoice(BackupDirectory directory, RestoreOptions wan
                 ? $"probably a copy, because {other.Key} went on" : $"ran beside {other.Key}"),
         ];
         return $"{cluster.Key} ({string.Join("; ", facts)})";
+    }
+
+    /// <summary>
+    /// Refuses to choose between a recovered cluster and former members that went on. Either can be the right one: an old majority has returned,
+    /// or a copy was recovered for tests.
+    /// </summary>
+    private void ThrowIfForked(List<BackupMoment> all)
+    {
+        var recoveries = all.Select(m => m.Header.RecoveredAt).OfType<DateTimeOffset>().Distinct().ToList();
+        var fitting = all.FindAll(m => m.Header.Time <= _until);
+        if (fitting.Exists(m => m.Header.Time == wanted.At) || !fitting.Exists(m => HasMissedRecovery(m.Header)))
+            return;
+        var choices = fitting.GroupBy(m => m.Header.RecoveredAt).Select(life => life.Last()).Select(m =>
+            $"{OptionFor(m)} ({string.Join("; ", BackupSource.Describe(m.Header).Prepend(BackupSource.DescribeRecovery(m.Header.RecoveredAt)))})");
+        throw new BackupChoiceException($"{directory.Path} has backups of a recovered cluster, and of former members that went on without it; "
+            + $"choose one by its exact time: {string.Join(", ", choices)}");
+
+        bool HasMissedRecovery(BackupHeader header) =>
+            recoveries.Exists(time => (header.RecoveredAt ?? DateTimeOffset.MinValue) < time && time < header.Time);
     }
 
     /// <summary>Returns at least one moment.</summary>

@@ -20,6 +20,8 @@ internal sealed class ArchivingNodes(SteppedTime clock, BackupPlaces places, str
 
     public ILogger Logger { get; set; } = NullLogger.Instance;
 
+    public DateTimeOffset? RecoveredAt { get; init; }
+
     public bool HasLeader { get; set; } = true;
 
     /// <summary>Runs at each election and each report.</summary>
@@ -46,7 +48,7 @@ internal sealed class ArchivingNodes(SteppedTime clock, BackupPlaces places, str
     }
 
     public ArchiveKeeper Start(string node, BackupPlaces? own = null, MasterKey? master = null, bool isReleased = false) =>
-        new(Options, own ?? places, node, new(Cuts, cluster, master, clock), Logger, isReleased ? null : this);
+        new(Options, own ?? places, node, new(Cuts, cluster, master, clock) { RecoveredAt = RecoveredAt }, Logger, isReleased ? null : this);
 
     /// <summary>In each minute a key changes, and each keeper has a round.</summary>
     public async Task RunAsync(int minutes, params ArchiveKeeper[] keepers)

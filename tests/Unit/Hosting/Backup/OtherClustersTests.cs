@@ -34,6 +34,20 @@ public sealed class OtherClustersTests
     }
 
     [Fact]
+    public async Task A_recovered_cluster_and_its_returning_majority_report_each_other()
+    {
+        var old = new ArchivingNodes(_clock, _places, ArchiveBucket.Url);
+        await old.RunAsync(2, old.Start("n2"));
+        var recovered = new ArchivingNodes(_clock, _places, ArchiveBucket.Url) { RecoveredAt = _clock.GetUtcNow() };
+        var survivor = recovered.Start("n1");
+        await recovered.RunAsync(6, survivor);
+        Assert.Empty(recovered.Status.Problems);
+        await recovered.RunAsync(6, old.Start("n2"), survivor);
+        Assert.Matches("another cluster writes .*node n2.*it was not recovered", Assert.Single(recovered.Status.Problems));
+        Assert.Matches("another cluster writes .*node n1.*it was recovered at", Assert.Single(old.Status.Problems));
+    }
+
+    [Fact]
     public async Task A_cluster_with_a_wrong_clock_is_reported_only_if_it_still_writes()
     {
         var ahead = new ArchivingNodes(new(_clock.GetUtcNow().AddDays(1)), _places, ArchiveBucket.Url, 0xa1);

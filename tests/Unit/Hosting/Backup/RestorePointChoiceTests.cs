@@ -88,6 +88,27 @@ public sealed class RestorePointChoiceTests
         await AssertRefusedAsync(new() { At = TimeOf(3) }, OptionOf(2));
     }
 
+    [Theory]
+    [InlineData(false, 0)]
+    [InlineData(false, 3)]
+    [InlineData(true, 0)]
+    public async Task A_recovered_cluster_is_chosen_until_its_former_members_write_again(bool wasRecoveredBefore, int lagDays)
+    {
+        DateTimeOffset? former = wasRecoveredBefore ? _clock.GetUtcNow() : null;
+        await AddAsync(2, recoveredAt: former);
+        await AddAsync(2, recoveredAt: TimeOf(1).AddSeconds(1), lagDays: lagDays);
+        Assert.Equal(3, await ChooseAsync(new()));
+        await AddAsync(1, recoveredAt: former);
+        foreach (var options in new RestoreOptions[] { new(), new() { FromCluster = "1" }, new() { At = TimeOf(4).AddSeconds(1) } })
+        {
+            await AssertRefusedAsync(options, $"{OptionOf(3)} (recovered at");
+            await AssertRefusedAsync(options, OptionOf(4));
+        }
+
+        Assert.Equal((3, 4), (await ChooseAsync(new() { At = TimeOf(3) }), await ChooseAsync(new() { At = TimeOf(4) })));
+        Assert.Equal(1, await ChooseAsync(new() { At = TimeOf(1).AddSeconds(30) }));
+    }
+
     private DateTimeOffset TimeOf(int backup) => _backups[backup].Header.Time;
 
     private string OptionOf(int backup) => $"--at '{TimeText.Exact(TimeOf(backup))}'";
@@ -106,13 +127,14 @@ public sealed class RestorePointChoiceTests
         return _backups.FindIndex(backup => backup.Header.Time == reader.Header.Time);
     }
 
-    private async Task AddAsync(int count, string cluster = "1", string[]? tenants = null)
+    private async Task AddAsync(int count, string cluster = "1", string[]? tenants = null, DateTimeOffset? recoveredAt = null, int lagDays = 0)
     {
         for (var i = 0; i < count; i++)
         {
             _clock.Advance(TimeSpan.FromMinutes(1));
             await using var cut = await _cuts.OpenAsync(default);
             var header = new BackupHeader { Id = Guid.NewGuid(), Cluster = cluster, Time = cut.Time, ClusterTime = cut.Time, Needs = 2 };
+            header = header with { RecoveredAt = recoveredAt, ClusterTime = cut.Time.AddDays(-lagDays) };
             var (path, _) = await BackupFiles.CreateAsync(_files, Home, async stream =>
             {
                 await new CutWriter(cut, _clock) { Tenants = tenants ?? [] }.WriteAsync(stream, header, null, default);
