@@ -27,15 +27,28 @@ public sealed class SurvivorPlanTests
     }
 
     [Theory]
-    [InlineData(5, Held, 2, 0)]
-    [InlineData(5, Importing, 1, 0)]
-    [InlineData(0, Importing, 2, 1)]
-    public void A_split_is_completed_or_taken_back(int keys, PartitionPhase secondHalf, int partitions, int missing)
+    [InlineData(5, Held, 2, 0, 0)]
+    [InlineData(5, Importing, 1, 0, 1)]
+    [InlineData(0, Importing, 2, 1, 0)]
+    public void A_split_is_completed_or_taken_back(int keys, PartitionPhase secondHalf, int partitions, int missing, int unclaimed)
     {
         var splitting = Known with { Moves = [new("shop", 1, 1, 0, 1, 1) { Halves = [new(2, 1, 1), new(3, 2, 1)] }] };
         var plan = Plan(splitting, Copy(1, 1, Released, keys), Copy(1, 2, Held), Copy(2, 3, secondHalf));
-        Assert.Equal((partitions, missing), (Assert.Single(plan.Tenants).Record.Partitions.Count, plan.Missing.Count));
+        Assert.Equal((partitions, missing), (plan.Tenants[0].Record.Partitions.Count, plan.Missing.Count));
+        Assert.Equal((1 + unclaimed, unclaimed), (plan.Tenants.Count, plan.Unclaimed.Count));
         Assert.Equal(partitions > 1, plan.Inconsistent.Contains("shop"));
+    }
+
+    [Theory]
+    [InlineData(Held, true)]
+    [InlineData(Importing, false)]
+    public void A_half_that_may_have_taken_writes_outlives_a_split_that_is_taken_back(PartitionPhase phase, bool isKept)
+    {
+        var splitting = Known with { Moves = [new("shop", 1, 1, 0, 1, 1) { Halves = [new(2, 1, 1), new(3, 2, 1)] }] };
+        var half = Copy(2, 3, phase, keys: 100);
+        var plan = Plan(splitting, Copy(1, 1, Exporting), Copy(1, 2, Importing), half);
+        Assert.Equal(1u, Assert.Single(plan.Tenants[0].Record.Partitions).Number);
+        Assert.Equal((isKept, isKept), (plan.Kept.Contains(half), plan.Unclaimed.Count == 1));
     }
 
     [Fact]

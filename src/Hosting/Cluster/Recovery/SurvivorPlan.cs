@@ -111,14 +111,17 @@ internal sealed class SurvivorPlan
     private void AdoptUnclaimed(HashSet<string> names)
     {
         var incomplete = Missing.Select(m => m.Tenant).ToHashSet();
+        var kept = Kept.Select(c => c.Route.Partition).ToHashSet();
         HashSet<uint> known =
         [
             0,
-            .. Kept.Select(c => c.Route.Partition),
+            .. kept,
             .. _catalogue.Changes.Where(c => c.IsDrop).SelectMany(c => c.Partitions).Select(p => p.Number),
             .. _catalogue.Restores.Where(r => r.IsCancelled).SelectMany(r => r.Partitions).Select(p => p.Number),
             .. _catalogue.Restores.SelectMany(r => r.Replaced ?? []).Select(p => p.Restored),
+            // A whole half of a split that is taken back can have later writes than the original, because its group can be far ahead.
             .. _catalogue.Moves.Where(m => !incomplete.Contains(TenantDatabase.TenantOf(m.Tenant)))
+                .Where(m => m.Halves.Count == 0 || !kept.Contains(m.Partition))
                 .SelectMany(m => m.Targets.Concat(m.Leftovers).Append(m.Source)).Select(route => route.Partition),
         ];
         foreach (var number in _copies.Select(c => c.Key).Except(known).Order())
