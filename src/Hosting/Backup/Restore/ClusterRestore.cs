@@ -220,11 +220,13 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
             import.Revision = revision;
 
         var sources = loads.SelectMany(load => load.Source.Partitions.Select(p => (Load: load, Partition: p))).ToDictionary(s => s.Partition.Number);
-        var (latest, partition, read) = (default(TenantLoad), 0U, 0L);
+        var (latest, partition, read, firstRead) = (default(TenantLoad), 0U, 0L, default(long?));
         while (await backup.ReadAsync(cancellationToken).ConfigureAwait(false))
         {
             if (!sources.TryGetValue(backup.Partition, out var source))
                 continue;
+            // The wait for the increments of a chain must not let the records exceed their rate afterwards.
+            firstRead ??= _clock.GetTimestamp();
             if (executor.FeatureLevel < FeatureLevel.Current
                 && RestorePlan.FindNewestKind(backup.Records.Span, backup.Header.Needs) is var (kind, level))
                 await RequireLevelAsync(
@@ -242,7 +244,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
             reporter.AddLoaded(added, latest.Keys - keys, latest.Bytes - bytes);
             read += backup.Records.Length;
             var due = TimeSpan.FromSeconds(options.MaxBytesPerSecond == 0 ? 0 : read / (double)options.MaxBytesPerSecond);
-            if (due - _clock.GetElapsedTime(began) is var early && early > TimeSpan.Zero)
+            if (due - _clock.GetElapsedTime(firstRead.Value) is var early && early > TimeSpan.Zero)
                 await _clock.DelayAsync(early, cancellationToken).ConfigureAwait(false);
         }
 
