@@ -371,7 +371,7 @@ public sealed class RestoreWithClientsTests : IDisposable
         {
             using var groups = CreateGroups();
             var tenants = DirectoryOf(groups);
-            groups[0].Time += cluster * 60_000;
+            groups[0].Time = new DateTimeOffset(2027, 1, 1, 0, cluster, 0, TimeSpan.Zero).ToUnixTimeMilliseconds();
             await new ClusterRestore(groups, tenants.Parts, TimeSpan.FromSeconds(5))
                 .RunAsync(new MemoryStream(await CreateBackup().WriteAsync()), new(), default);
             var tenant = tenants.Open("default");

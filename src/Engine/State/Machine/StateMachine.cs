@@ -411,11 +411,12 @@ public sealed partial class StateMachine : IDisposable
         else if (shouldApply && !concernsSessions && TrySelectPartition(command))
             ApplyIfResultFits(command, session, 0);
         _context.Work.BeginLastSlice();
-        if (_context.Records.HasChangedSystemRecord && CommandEnvelope.Kind(command) == CommandKind.RaiseRevisions)
+        var hasRaised = _context.Records.HasChangedSystemRecord && CommandEnvelope.Kind(command) == CommandKind.RaiseRevisions;
+        if (hasRaised)
             ShowRaisedRevisions(position.Index);
         ShowToReaders();
         // Loaded from the state, because the change may have been rolled back.
-        if (_context.Records.HasChangedSystemRecord)
+        if (_context.Records.HasChangedSystemRecord && !hasRaised)
             _context.Locks.Load();
         if (_context.Records.HasChangedGuards)
             _context.Guards.Load(_context.PartitionNumber);
