@@ -3,7 +3,7 @@ using RaftKv.Engine.Io;
 namespace RaftKv.Tests.Harness.Io;
 
 /// <summary>Calls the test before certain file operations, for example to suspend one thread within a read while others continue.</summary>
-public sealed class InterposedFileSystem(IFileSystem files) : IFileSystem
+public class InterposedFileSystem(IFileSystem files) : IFileSystem
 {
     /// <summary>Called with the path before a read, on the reading thread.</summary>
     public Action<string>? BeforeRead { get; set; }

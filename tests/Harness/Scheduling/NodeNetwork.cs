@@ -16,6 +16,7 @@ internal sealed class NodeNetwork(Scheduler scheduler, SeededRandom random)
 
     private readonly Dictionary<string, Endpoint> _nodes = [];
     private readonly HashSet<string> _isolated = [];
+    private readonly HashSet<(string From, string To)> _cuts = [];
     private int _lastPort = 7000;
 
     /// <summary>Returns a port that no node of this network has.</summary>
@@ -42,6 +43,15 @@ internal sealed class NodeNetwork(Scheduler scheduler, SeededRandom random)
 
     public void Rejoin(string address) => _isolated.Remove(address);
 
+    /// <summary>Breaks the link between two addresses until <see cref="MendLinks"/>.</summary>
+    public void CutLink(string one, string other)
+    {
+        _cuts.UnionWith([(one, other), (other, one)]);
+        _nodes[one].Disconnect(_nodes[other].Number);
+    }
+
+    public void MendLinks() => _cuts.Clear();
+
     public async Task<byte[]> RequestJoinAsync(string address, byte[] request, TimeSpan timeout, CancellationToken cancellationToken)
     {
         await scheduler.SleepAsync(DrawDelay());
@@ -61,18 +71,47 @@ internal sealed class NodeNetwork(Scheduler scheduler, SeededRandom random)
     private Endpoint? Reach(string address) =>
         !_isolated.Contains(address) && _nodes.GetValueOrDefault(address) is { IsListening: true } node ? node : null;
 
-    /// <summary>Of two nodes, the one with the lower number dials.</summary>
+    /// <summary>Of two nodes, the one with the lower number dials. The other one asks to be dialled.</summary>
     private void Dial(Endpoint node)
     {
         if (!node.IsListening)
             return;
-        foreach (var (peer, address) in node.Peers.Where(p => p.Key > node.Number && !node.IsConnected(p.Key)).ToList())
+        foreach (var (peer, address) in node.Peers.Where(p => p.Key != node.Number && !node.IsConnected(p.Key)).ToList())
         {
-            if (Reach(node.Address) is not null && Reach(address) is { } other)
+            if (Reach(node.Address) is null || Reach(address) is not { } other || _cuts.Contains((node.Address, address)))
+                continue;
+            if (peer > node.Number)
                 Introduce(node, other, peer);
+            else
+                RequestDial(node, other, peer);
         }
 
         scheduler.After(DialInterval + DrawDelay(), () => Dial(node));
+    }
+
+    /// <summary>Only a refusal has an effect, because the other node dials in its next round anyway.</summary>
+    private static void RequestDial(Endpoint caller, Endpoint other, ulong expected)
+    {
+        try
+        {
+            using var request = caller.Rules.CreateIntroduction(caller.Rules.Own.Current, expected);
+            other.Rules.CheckDialRequest(request.Span, other.Peers.ContainsKey);
+        }
+        catch (RefusalException e)
+        {
+            ReportOwnRefusal(other, caller, e);
+            if (e.IsPermanent && !caller.Rules.Own.Current.IsFinal)
+                caller.Handler.OnRefused(expected, e.Code, e.Message);
+        }
+    }
+
+    private static void ReportOwnRefusal(Endpoint judge, Endpoint judged, RefusalException refusal)
+    {
+        if (refusal.OwnFault is { } fault)
+            judge.Handler.OnRefused(judged.Number, fault, refusal.Message);
+        // A node without a cluster may itself be the one with the wrong settings.
+        else if (refusal.IsPermanent && judge.Peers.ContainsKey(refusal.Sender) && !judge.Rules.Own.Current.IsFinal)
+            judge.Handler.OnRefused(judged.Number, refusal.Code, refusal.Message);
     }
 
     private static void Introduce(Endpoint dialler, Endpoint other, ulong expected)
@@ -103,11 +142,7 @@ internal sealed class NodeNetwork(Scheduler scheduler, SeededRandom random)
         }
         catch (RefusalException e)
         {
-            if (e.OwnFault is { } fault)
-                judge.Handler.OnRefused(judged.Number, fault, e.Message);
-            // A node without a cluster may itself be the one with the wrong settings.
-            else if (e.IsPermanent && e.Sender == judged.Number && !judge.Rules.Own.Current.IsFinal)
-                judge.Handler.OnRefused(judged.Number, e.Code, e.Message);
+            ReportOwnRefusal(judge, judged, e);
             if (e.IsPermanent)
                 judged.Handler.OnRefused(judged == dialler ? expected : dialler.Number, e.Code, e.Message);
         }

@@ -10,19 +10,24 @@ internal sealed class SimulatedNode(Simulator simulator, RaftKvOptions options, 
 {
     public const string Killed = "the simulation has killed this node";
 
-    private readonly MemoryDisk _disk = new();
+    public MemoryDisk Disk { get; init; } = new();
+
+    /// <summary>True if the node may end by itself, as one that its peers refuse.</summary>
+    public bool MayFail { get; init; }
+
+    public RaftKvOptions Options => options;
 
     /// <summary>The node of the latest start.</summary>
     public RaftKvNode Node { get; private set; } = null!;
 
     public string Name => options.NodeName;
 
-    private string Address => options.Members.Single(member => member.Name == Name).Address;
+    public string Address => options.Members.Single(member => member.Name == Name).Address;
 
-    /// <summary>Starts the node. The run fails if the node ever ends by itself.</summary>
+    /// <summary>Starts the node. The run fails if the node ends by itself, unless it <see cref="MayFail"/>.</summary>
     public Task StartAsync()
     {
-        Node = new RaftKvNode(options, files: _disk);
+        Node = new RaftKvNode(options, files: Disk);
         _ = WatchAsync(Node.Failure);
         return Node.Lifecycle.OpenAsync(loggers, CancellationToken.None);
     }
@@ -41,11 +46,11 @@ internal sealed class SimulatedNode(Simulator simulator, RaftKvOptions options, 
     public void Reconnect() => simulator.Network.Rejoin(Address);
 
     /// <summary>Makes the stopped node the only member of its cluster, like <c>raftkv recover</c>.</summary>
-    public Task<IReadOnlyList<string>> RecoverAsync() => SurvivorRecovery.Open(options.DataDirectory, options, _disk).RunAsync(default);
+    public Task<IReadOnlyList<string>> RecoverAsync() => SurvivorRecovery.Open(options.DataDirectory, options, Disk).RunAsync(default);
 
     private async Task WatchAsync(Task<string> failure)
     {
-        if (await failure is not Killed and var reason)
+        if (await failure is not Killed and var reason && !MayFail)
             simulator.Post(() => throw new SimulationViolationException($"node {Name} has failed: {reason}"));
     }
 }

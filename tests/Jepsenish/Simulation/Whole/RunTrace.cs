@@ -18,9 +18,9 @@ internal sealed class RunTrace(Scheduler scheduler)
         scheduler.Note(Encoding.UTF8.GetBytes(line));
     }
 
-    public ILoggerFactory LoggersOf(string node) => new NodeLoggers(this, node);
+    public ILoggerFactory LoggersOf(string node, bool mayFail = false) => new NodeLoggers(this, node, mayFail);
 
-    private sealed class NodeLoggers(RunTrace trace, string node) : ILoggerFactory, ILogger
+    private sealed class NodeLoggers(RunTrace trace, string node, bool mayFail) : ILoggerFactory, ILogger
     {
         public ILogger CreateLogger(string categoryName) => this;
 
@@ -32,7 +32,7 @@ internal sealed class RunTrace(Scheduler scheduler)
         public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
         {
             trace.Add($"{node}: {formatter(state, exception)}");
-            if (exception is not (null or { Message: SimulatedNode.Killed } or Hosting.RaftKvException or OperationCanceledException))
+            if (!mayFail && exception is not (null or { Message: SimulatedNode.Killed } or Hosting.RaftKvException or OperationCanceledException))
                 trace.Defects.Add($"{trace.Lines[^1]}: {exception}");
         }
 

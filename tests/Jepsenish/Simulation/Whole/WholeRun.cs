@@ -12,7 +12,7 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Whole;
 /// The life of a cluster of whole nodes, from one seed. Workers, an import, an index build and the archive run while nodes fail. Then the
 /// cluster is lost, and comes back twice: from its archive, and from one survivor.
 /// </summary>
-internal sealed class WholeRun
+internal sealed class WholeRun : IWholeRun
 {
     private const string Archive = "s3://bucket/archive";
 
@@ -35,7 +35,6 @@ internal sealed class WholeRun
 
     private SimulatedNode AnyNode => _nodes[Ambient.Random.Next(_nodes.Count)];
 
-    /// <summary>Throws if a check fails.</summary>
     public Task RunAsync() => _simulator.RunAsync(async () =>
     {
         _nodes = await FoundAsync("n", o => (o.ArchiveDirectory, o.ArchiveInterval) = (Archive, TimeSpan.FromSeconds(1)));
