@@ -6,7 +6,7 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Disasters;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class DisasterTests
 {
-    private static readonly ulong[] Seeds = [1, 4, 7, 12, 13, 32, 49];
+    private static readonly ulong[] Seeds = [1, 4, 7, 12, 13, 23, 29, 32];
 
     [Fact]
     public async Task No_sequence_of_disasters_ends_badly()
