@@ -85,10 +85,10 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         using var buffers = new ImportBuffers(Memory);
         var requests = new ImportRequests(executor, timeout, Patience, reporter, buffers.WindowBytes) { SharesTime = options.SharesTime };
         var (loads, isCommitting, leftOut) = (new List<TenantLoad>(), false, (IReadOnlyList<string>)[]);
+        var revisions = new RestoreRevisions(tenants, restore);
         var isCommitted = default(bool?);
         try
         {
-            var revisions = new RestoreRevisions(tenants, restore);
             loads.AddRange(restore.Tenants.Select(target => new TenantLoad(
                 plan.FirstOrDefault(p => (p.Target.Tenant, p.Target.Database) == (target.Tenant, target.Database)).Source
                     ?? new BackupTenant { Name = target.Name, Partitions = [] },
@@ -142,6 +142,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
             Notices =
             [
                 .. restore.Namesakes.Notices,
+                .. revisions.Notices,
                 .. loads.Where(load => load.Source.Partitions.Any(p => p.IsLost)).Select(load => load.Target.Tenant).Distinct()
                     .Select(name => $"Tenant {name} lacks the keys of a group that was given up before the backup."),
                 .. loads.SelectMany(load => RestorePlan.FindMisfits(load.Source, load.Target, restore.GroupCount)),
@@ -279,8 +280,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         List<TenantLoad> loads, BackupReader backup, RestoreRevisions revisions, RestoreOptions options, RestoreReporter reporter,
         CancellationToken cancellationToken)
     {
-        var saved = backup.Header.FindHighestRevision(backup.Tenants);
-        var last = await RepeatAsync(() => revisions.ChooseForNewWritesAsync(saved, cancellationToken), reporter, cancellationToken)
+        var last = await RepeatAsync(() => revisions.ChooseForNewWritesAsync(backup, cancellationToken), reporter, cancellationToken)
             .ConfigureAwait(false);
         if (loads.Exists(load => load.Imports.Any(import => import.HasQueues) && !revisions.EndsDeliveries(load.Source, last)))
         {

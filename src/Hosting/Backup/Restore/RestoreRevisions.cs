@@ -17,6 +17,9 @@ internal sealed class RestoreRevisions(TenantParts tenants, BegunRestore restore
 
     private ulong _ofReplacedKeys;
 
+    /// <summary>Sentences for the report of the restore.</summary>
+    public IReadOnlyList<string> Notices { get; private set; } = [];
+
     private long Date => WallTime.Of(tenants.Catalogue.Executor);
 
     private bool HasClockLevel => tenants.Catalogue.Executor.FeatureLevel >= RevisionClock.Level;
@@ -31,7 +34,7 @@ internal sealed class RestoreRevisions(TenantParts tenants, BegunRestore restore
             return 0;
         var known = await FindLastReplacedAsync(cancellationToken).ConfigureAwait(false);
         var revision = Math.Max(Above(known), known + Room);
-        var ahead = TimeSpan.FromMicroseconds((long)revision - (long)RevisionClock.At(Date));
+        var ahead = LeadOf(revision);
         if (ahead > LongestWait)
             revision += RoomWithoutClock;
         else if (ahead > TimeSpan.Zero)
@@ -40,10 +43,22 @@ internal sealed class RestoreRevisions(TenantParts tenants, BegunRestore restore
     }
 
     /// <summary>Returns the revision above which the restored tenants continue.</summary>
-    public async Task<ulong> ChooseForNewWritesAsync(ulong highestOfBackup, CancellationToken cancellationToken)
+    public async Task<ulong> ChooseForNewWritesAsync(BackupReader backup, CancellationToken cancellationToken)
     {
         var known = await tenants.Partitions.FindLastRevisionAsync(cancellationToken).ConfigureAwait(false);
-        return Math.Max(Above(Math.Max(known, highestOfBackup)), _ofReplacedKeys);
+        var saved = backup.Header.FindHighestRevision(backup.Tenants);
+        if (LeadOf(saved) > LongestWait)
+        {
+            // The date is no bound for such a cluster, but it cannot have counted faster than the time has passed.
+            saved += RevisionClock.MicrosecondsOf(Date - backup.Header.Time.ToUnixTimeMilliseconds());
+            Notices =
+            [
+                "The revisions of the backup are ahead of the date, because a clock is or was wrong, or a revision floor has raised them. "
+                    + "If other systems check fencing tokens, set revisionFloor above the highest one that they have seen.",
+            ];
+        }
+
+        return Math.Max(Above(Math.Max(known, saved)), _ofReplacedKeys);
     }
 
     /// <summary>Returns false if a replaced tenant has reached the revision of its restored keys, or may reach it before the switch.</summary>
@@ -60,6 +75,8 @@ internal sealed class RestoreRevisions(TenantParts tenants, BegunRestore restore
         HasClockLevel || restore is { Ancestor: not null, Note.Replaced: null }
             ? ulong.MaxValue
             : Math.Max(known, RevisionClock.MicrosecondsOf(Date)) + RevisionClock.EarlierJump);
+
+    private TimeSpan LeadOf(ulong revision) => TimeSpan.FromMicroseconds((long)revision - (long)RevisionClock.At(Date));
 
     private Task<ulong> FindLastReplacedAsync(CancellationToken cancellationToken) => tenants.Partitions.FindLastRevisionAsync(
         restore.Tenants.SelectMany(tenant => tenant.Replaced?.Partitions ?? []).Select(partition => partition.Route), cancellationToken);

@@ -119,6 +119,23 @@ public sealed class GrowingTokenTests
         Assert.InRange(await site.GrantAsync(), raised + 1, 1UL << 53);
     }
 
+    [Fact]
+    public async Task Restores_of_a_backup_that_is_ahead_of_the_date_say_so_and_repeat_no_token()
+    {
+        var floor = RevisionClock.Highest;
+        await using var site = await Site.StartAsync(1, o => o.RevisionFloor = floor);
+        var backup = await site.BackUpAsync();
+        floor = 0;
+        for (var i = 0; i < 2; i++)
+        {
+            var last = await site.GrantAsync();
+            await site.FoundAsync();
+            var report = await site.Node.RestoreAsync(new MemoryStream(backup));
+            Assert.Contains("revisionFloor", Assert.Single(report.Notices), StringComparison.Ordinal);
+            Assert.True(await site.GrantAsync() > last);
+        }
+    }
+
     private sealed class Site(TestCluster cluster) : INodeDialler, IAsyncDisposable
     {
         public RaftKvNode Node => cluster[0];
