@@ -195,7 +195,7 @@ public sealed class InitialRestoreTests : IAsyncLifetime
     public async Task The_log_has_the_reason_of_a_failed_attempt()
     {
         RaftKvNode? node = null;
-        var objects = new MemoryObjects { BeforeRequest = async (_, _) => await node!.DefaultTenant.PutAsync("k", "mine", cancellationToken: default) };
+        var objects = new MemoryObjects { BeforeRequest = async (_, end) => await node!.DefaultTenant.PutAsync("k", "mine", default, end) };
         foreach (var file in Directory.GetFiles(Backups))
             objects.Objects[Path.GetFileName(file)] = await File.ReadAllBytesAsync(file);
         await using var cluster = await TestCluster.StartAsync(1, o => o.BackupStores = [objects.Store]);
