@@ -99,11 +99,12 @@ internal sealed class OtlpExport : IDisposable
 
     public void Dispose()
     {
+        // A shutdown can cancel an export, which is no failure of the collector.
+        _log.Dispose();
         ListenerQueue.Flush();
         // In parallel: without a collector, each of them uses its whole time.
         Parallel.Invoke(() => _traces.Shutdown(LastExport), () => _metrics.Shutdown(LastExport));
         _traces.Dispose();
         _metrics.Dispose();
-        _log.Dispose();
     }
 }

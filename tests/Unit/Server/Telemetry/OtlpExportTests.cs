@@ -151,7 +151,6 @@ public sealed partial class OtlpExportTests : IDisposable
         var lines = await ReadUntilAsync(node, "serves RESP on ");
         if (!lines.Exists(IsWarning))
             lines.AddRange(await ReadUntilAsync(node, "OtlpExport[80]"));
-        // The last export fails as well.
         lines.AddRange(await StopAsync(node));
         Assert.Matches(@"OtlpExport\[80\] .*http://127\.0\.0\.1:\d+\S*: \S", Assert.Single(lines, IsWarning));
 
