@@ -11,16 +11,12 @@ namespace RaftKv.Hosting.Indexes;
 /// <see cref="ArgumentException"/> if the values or the continuation do not fit it.
 /// </remarks>
 /// <typeparam name="T">Type of the records.</typeparam>
-public sealed class RecordSet<T>
+public sealed partial class RecordSet<T>
 {
     private readonly RecordStore _store;
     private readonly RecordType<T> _type;
 
     internal RecordSet(RecordStore store, JsonTypeInfo<T> type) => (_store, _type) = (store, new RecordType<T>(store, type));
-
-    /// <summary>Returns a record; null if it does not exist or has expired.</summary>
-    public ValueTask<RecordEntry<T>?> GetAsync(string key, ReadOptions options = default, CancellationToken cancellationToken = default) =>
-        _type.ReadAsync(key, _store.Client.GetAsync(_store.Keys.RecordKey(key), options, cancellationToken));
 
     /// <summary>Writes a record and its entries.</summary>
     /// <returns>False if <see cref="WriteOptions.Condition"/> does not hold. Nothing was changed then.</returns>
@@ -36,28 +32,6 @@ public sealed class RecordSet<T>
     /// <returns>True if the record existed.</returns>
     public ValueTask<bool> DeleteAsync(string key, RequestOptions options = default, CancellationToken cancellationToken = default) =>
         WriteAsync(_store.Keys.RecordKey(key), null, new WriteOptions { Condition = WriteCondition.IfPresent }, options, cancellationToken);
-
-    /// <summary>Returns the first record that has a value in the first property of an index; null if there is none.</summary>
-    public ValueTask<RecordEntry<T>?> FindAsync(
-        string index, object? value, ReadOptions options = default, CancellationToken cancellationToken = default) =>
-        FindAsync(index, IndexRange.Of([value]), options, cancellationToken);
-
-    /// <summary>Returns the first record in a range of an index; null if there is none.</summary>
-    public ValueTask<RecordEntry<T>?> FindAsync(
-        string index, IndexRange range, ReadOptions options = default, CancellationToken cancellationToken = default) =>
-        _type.ReadFirstAsync(Reader(index, range, default).GetPageAsync(
-            new ScanOptions { Limit = 1, Consistency = options.Consistency, Timeout = options.Timeout }, cancellationToken));
-
-    /// <summary>Returns the next records in a range of an index: up to <see cref="ScanOptions.Limit"/>, 100 by default.</summary>
-    /// <remarks>The continuation reveals the key and the indexed values of the last record.</remarks>
-    public ValueTask<RangePage<RecordEntry<T>>> GetPageAsync(
-        string index, IndexRange range, ScanOptions options = default, CancellationToken cancellationToken = default) =>
-        _type.ReadPageAsync(Reader(index, range, options).GetPageAsync(options, cancellationToken));
-
-    /// <summary>Lists the records in a range of an index, page by page. A record that keeps its indexed values meanwhile is listed once.</summary>
-    public IAsyncEnumerable<RecordEntry<T>> ScanAsync(
-        string index, IndexRange range, ScanOptions options = default, CancellationToken cancellationToken = default) =>
-        _type.ReadAll(Reader(index, range, options).ScanAsync(options, cancellationToken));
 
     /// <summary>Returns the same records as part of a transaction.</summary>
     /// <exception cref="ArgumentException">The transaction belongs to another tenant.</exception>
@@ -108,8 +82,6 @@ public sealed class RecordSet<T>
     /// <param name="cancellationToken">Ends the work. The repairs up to then stay.</param>
     public Task<IndexReport> VerifyIndexesAsync(bool repair = false, CancellationToken cancellationToken = default) =>
         _store.Pin().VerifyAsync(repair, cancellationToken);
-
-    private DirectIndexReader Reader(string index, IndexRange range, ScanOptions options) => new(_store, _type.QueryOf(index, range, options));
 
     private ValueTask<bool> WriteAsync(
         byte[] key, ReadOnlyMemory<byte>? value, WriteOptions options, RequestOptions request, CancellationToken cancellationToken) =>

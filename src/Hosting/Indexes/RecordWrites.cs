@@ -6,14 +6,9 @@ namespace RaftKv.Hosting.Indexes;
 /// <summary>Changes a record and its entries in a transaction.</summary>
 /// <remarks>
 /// Invariant: after a write, the record has an entry in each stored index, ready or not (<c>IndexBuildTests</c>).
-/// Invariant: an entry never expires before its record (<c>RecordSetTests</c>).
 /// </remarks>
 internal static class RecordWrites
 {
-    // Two groups stamp a transaction at different times, and each log time can run 1 % fast or slow.
-    private const int DriftDivisor = 40;
-    private static readonly TimeSpan Margin = TimeSpan.FromSeconds(30);
-
     /// <summary>Writes a record, or removes it if the value is null. Returns false if the condition does not hold.</summary>
     public static async ValueTask<bool> WriteAsync(
         this RecordStore store, TenantTransaction transaction, byte[] key, ReadOnlyMemory<byte>? value, WriteOptions options)
@@ -86,28 +81,6 @@ internal static class RecordWrites
             OtherKey = other,
         };
     }
-
-    /// <summary>Returns the expiry for the entries of a record that has been read.</summary>
-    public static WriteOptions ExpiryOfEntries(this RecordStore store, ReadOnlyMemory<byte> key, Entry? record)
-    {
-        if (record?.ExpiresAt is not { } end)
-            return default;
-        var time = store.Client.Executor.TimeOf(store.Client.RouteOf(key.Span).Group);
-        var left = end - DateTimeOffset.FromUnixTimeMilliseconds(time.Now == 0 ? store.Client.WallNow : time.ToWall(time.Now));
-        return Outlasting(left > TimeSpan.Zero ? left : TimeSpan.Zero);
-    }
-
-    private static WriteOptions ExpiryOfEntries(this RecordStore store, TenantTransaction transaction, byte[] key, WriteOptions options)
-    {
-        if (options.KeepExpiry && transaction.Writes.TryGetValue(key, out var earlier))
-            options = earlier.Options;
-        return options.KeepExpiry ? store.ExpiryOfEntries(key, transaction.Reads.GetValueOrDefault(key))
-            : options.ExpiresAfter is { } time ? Outlasting(time)
-            : new WriteOptions { Lease = options.Lease };
-    }
-
-    private static WriteOptions Outlasting(TimeSpan time) =>
-        time > TimeSpan.MaxValue / 2 ? default : new WriteOptions { ExpiresAfter = time + (time / DriftDivisor) + Margin };
 
     /// <summary>Returns the name of another record that holds a unique entry and still has its values.</summary>
     private static async ValueTask<string?> FindOtherOwnerAsync(
