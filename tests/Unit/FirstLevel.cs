@@ -9,8 +9,8 @@ internal static class FirstLevel
         /// <summary>Founds the cluster without a feature level, and keeps it so until the test upgrades it.</summary>
         public bool KeepsFirstLevel
         {
-            get => options.ManualUpgrade && options.FoundsAtFirstLevel;
-            set => options.ManualUpgrade = options.FoundsAtFirstLevel = value;
+            get => options.ManualUpgrade && options.FoundingLevel == 0;
+            set => (options.ManualUpgrade, options.FoundingLevel) = (value, value ? 0 : null);
         }
     }
 }

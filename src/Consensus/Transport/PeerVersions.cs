@@ -33,6 +33,9 @@ public sealed class PeerVersions
     /// <summary>True if an operator raises the cluster's feature level. One such node is enough.</summary>
     public bool IsUpgradeManual { get; init; }
 
+    /// <summary>True while this node holds writes until the feature level rises.</summary>
+    internal bool AwaitsUpgrade { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+
     /// <summary>Encryption of this node's data directory.</summary>
     public DataEncryption Encryption { get; init; }
 
@@ -93,6 +96,9 @@ public sealed record PeerVersion(int Level, string Program)
 {
     /// <summary>True if the node leaves raising the feature level to an operator.</summary>
     public bool IsUpgradeManual { get; init; }
+
+    /// <summary>True if the node held its writes for a higher feature level at the time of the handshake.</summary>
+    internal bool AwaitsUpgrade { get; init; }
 
     /// <summary>Encryption of the node's data directory.</summary>
     public DataEncryption Encryption { get; init; }

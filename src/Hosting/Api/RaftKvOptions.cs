@@ -583,8 +583,8 @@ public sealed class RaftKvOptions
     /// <summary>True for a node of a test, whose memory budget must not depend on the other nodes of the process.</summary>
     internal bool HasOwnMemory { get; set; }
 
-    /// <summary>True to found a cluster without a feature level, as the first versions do. For tests.</summary>
-    internal bool FoundsAtFirstLevel { get; set; }
+    /// <summary>The feature level of a new cluster, as an earlier version would choose it; null for the current one. For tests.</summary>
+    internal int? FoundingLevel { get; set; }
 
     /// <summary>Memory from which the default sizes of queues follow. A small <see cref="MemoryBytes"/> acts like a small process.</summary>
     internal long SizingBytes => MemoryBytes > 0 && MemoryBytes < MemoryDefaults.Available / 2 ? 2 * MemoryBytes : MemoryDefaults.Available;

@@ -306,6 +306,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             new PlacementKeeper(_node.Groups, _membership, absences, Open, options.ReplaceLostNodesAfter, _logger),
             new LoadKeeper(_node.Groups, Runtime, Number),
             new UpgradeKeeper(_node.Members.Upgrade, Open, _logger),
+            new UpgradeWaitKeeper(Runtime, _logger),
             new FailoverKeeper(Failovers, Runtime),
             new CommandsKeeper(options.Commands, _node.Commands, Open, _node.Catalogue),
             new DamagedStores(Open, _node.Files, _logger),

@@ -92,7 +92,7 @@ public sealed class ClusterUpgradeTests
     [Fact]
     public async Task A_backup_that_waits_for_the_feature_level_names_the_node_with_manual_upgrade_and_the_command()
     {
-        await using var cluster = new TestCluster(3, o => (o.FoundsAtFirstLevel, o.ManualUpgrade) = (true, o.NodeName == "n2"));
+        await using var cluster = new TestCluster(3, o => (o.FoundingLevel, o.ManualUpgrade) = (0, o.NodeName == "n2"));
         await cluster.StartAllAsync();
         await Wait.UntilAsync(() => cluster.Nodes.All(n => n!.Describe().Nodes.All(m => m.Alive)));
         var refusal = await Assert.ThrowsAsync<CutException>(() => cluster[0].Cuts.OpenAsync(CancellationToken.None));

@@ -85,6 +85,7 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
         _memberList = members;
         _members = members.Current;
         Versions = versions;
+        UpgradeWait = new(this);
         _transactions = new NodeTransactions(this);
         _shards = new Shard[configuration.Shards];
         Shutdown = new NodeShutdown(_shards, () => _isRefusing = true, logger);
@@ -198,6 +199,8 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
     internal NodeShutdown Shutdown { get; }
 
     internal PeerRefusals Refusals { get; } = new();
+
+    internal UpgradeWait UpgradeWait { get; }
 
     /// <summary>Messages and questions to the other nodes.</summary>
     public PeerMessages Messages { get; }

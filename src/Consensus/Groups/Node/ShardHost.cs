@@ -38,6 +38,8 @@ internal sealed class ShardHost(NodeRuntime runtime, ulong self, WalWriter write
     public bool IsLevelExpected =>
         Math.Max(runtime.HasUpgradeStalled ? 0 : runtime.Versions.ClusterLevel, FeatureLevel) >= SetFeatureLevelCommand.DatedLevel;
 
+    public bool AwaitsUpgrade => runtime.Versions.AwaitsUpgrade;
+
     public bool IsRealTime { get; } = driver is ThreadedDriver;
 
     public long LogProgress => writer.Progress;

@@ -155,7 +155,8 @@ internal sealed class OutageReporter(
             _workedAt = Math.Max(_workedAt, Math.Min(core.QuorumHeardAt, _progress.At + ((timeouts - 1) * _tolerated)));
     }
 
-    private bool AcceptsRenewals(bool isHalted) => !isHalted && health.RefusalOfProposal(machine.State.Group, Renewal) is null;
+    private bool AcceptsRenewals(bool isHalted) =>
+        !isHalted && !RevisionRaiser.AwaitsUpgrade(machine, context) && health.RefusalOfProposal(machine.State.Group, Renewal) is null;
 
     private void Reset()
     {

@@ -163,9 +163,10 @@ internal sealed class Proposals(
         || RefusalByFollowers(command) is not null || AwaitsLevel(command) || (origin == WriteOrigin.Peer && !hasRoomForRuns(command));
 
     /// <summary>
-    /// True if a command needs a higher feature level than the group has. In a new group all commands wait until the leader has raised the
-    /// level, so that no revision or session repeats one of an earlier cluster.
+    /// True if a command needs a higher feature level than the group has. In a new or starting group all commands wait until the leader has raised
+    /// the level, so that no revision or session repeats one of an earlier cluster.
     /// </summary>
     private bool AwaitsLevel(ReadOnlySpan<byte> command) =>
-        (IsNewDataGroup && context.Host.IsLevelExpected) || CommandEnvelope.Level(command) > machine.Level;
+        (IsNewDataGroup && context.Host.IsLevelExpected) || RevisionRaiser.AwaitsUpgrade(machine, context)
+        || CommandEnvelope.Level(command) > machine.Level;
 }

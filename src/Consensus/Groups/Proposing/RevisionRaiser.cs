@@ -39,6 +39,10 @@ internal sealed class RevisionRaiser(RaftCore core, StateMachine machine, Replic
         var clocks => Math.Max(time.Now, LogClock.TimeFrom(clocks.Reference, context.Now)),
     };
 
+    /// <summary>True if a group holds its writes until it has the feature level for a raise.</summary>
+    public static bool AwaitsUpgrade(StateMachine machine, ShardContext context) =>
+        machine.Level < RevisionClock.Level && machine.State.Group != NodeConfiguration.MetaGroup && context.Host.AwaitsUpgrade;
+
     public void OnApplied(in LogEntry entry) => _hasSeenGroupRun = _hasSeenGroupRun
         || (entry.Term == core.Term && core.LeaderId != 0 && entry is { Kind: EntryKind.Command, Payload.Length: >= CommandEnvelope.Size }
             && CommandEnvelope.Kind(entry.Payload.Span) != CommandKind.NoteOutage);

@@ -27,6 +27,9 @@ internal interface IShardHost
     /// <summary>True if a new group is about to get a feature level at which its revisions begin at the date. From any thread.</summary>
     bool IsLevelExpected => false;
 
+    /// <summary>True while data groups that cannot raise their revisions yet hold their writes. From any thread.</summary>
+    bool AwaitsUpgrade => false;
+
     /// <summary>Returns the highest feature level that the program of another node knows. From any thread.</summary>
     int LevelOf(ulong node) => Engine.State.FeatureLevel.Current;
 

@@ -37,6 +37,7 @@ internal sealed class HandshakeRules(OwnIdentity own, IPeerRegistry registry, Pe
             {
                 Level = versions.Level,
                 ClusterLevel = versions.ClusterLevel, IsUpgradeManual = versions.IsUpgradeManual,
+                AwaitsUpgrade = versions.AwaitsUpgrade,
                 Program = PeerVersions.Program,
                 Start = starts.Current,
                 Address = address,

@@ -46,13 +46,16 @@ internal sealed record IntroductionExtensions
     /// <summary>True if an operator raises the cluster's feature level.</summary>
     public bool IsUpgradeManual { get; init; }
 
+    /// <summary>True if the sender holds writes until the feature level rises.</summary>
+    public bool AwaitsUpgrade { get; init; }
+
     /// <summary>True if the sender uses TLS wherever its peer does.</summary>
     public bool UsesTls { get; init; }
 
     /// <summary>Encryption of the sender's data directory.</summary>
     public DataEncryption Encryption { get; init; }
 
-    public PeerVersion Version => new(Level, Program) { IsUpgradeManual = IsUpgradeManual, Encryption = Encryption };
+    public PeerVersion Version => new(Level, Program) { IsUpgradeManual = IsUpgradeManual, AwaitsUpgrade = AwaitsUpgrade, Encryption = Encryption };
 
     /// <summary>Tags of the fields. Part of the wire format: append only.</summary>
     private enum Tag : byte
@@ -66,6 +69,7 @@ internal sealed record IntroductionExtensions
         ManualUpgrade = 7,
         Tls = 8,
         Encryption = 9,
+        AwaitsUpgrade = 10,
     }
 
     public void Write(PooledBuffer into)
@@ -79,6 +83,7 @@ internal sealed record IntroductionExtensions
         WriteLevel(into, Tag.ManualUpgrade, IsUpgradeManual ? 1 : 0);
         WriteLevel(into, Tag.Tls, UsesTls ? 1 : 0);
         WriteLevel(into, Tag.Encryption, (int)Encryption);
+        WriteLevel(into, Tag.AwaitsUpgrade, AwaitsUpgrade ? 1 : 0);
     }
 
     /// <exception cref="ArgumentException">A field is too long or too short, or a text has control characters.</exception>
@@ -106,6 +111,7 @@ internal sealed record IntroductionExtensions
                 Tag.ManualUpgrade => read with { IsUpgradeManual = ReadLevel(field) != 0 },
                 Tag.Tls => read with { UsesTls = ReadLevel(field) != 0 },
                 Tag.Encryption => read with { Encryption = (DataEncryption)ReadLevel(field) },
+                Tag.AwaitsUpgrade => read with { AwaitsUpgrade = ReadLevel(field) != 0 },
                 _ => read,
             };
             rest = rest[(HeadBytes + length)..];

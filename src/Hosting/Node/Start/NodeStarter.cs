@@ -156,6 +156,8 @@ internal static class NodeStarter
         {
             node = Open(options, environment, loggers) with { Security = security, CanAskAddresses = !isAlone };
             files.StopWaiting();
+            if (!isAlone && (!node.Directory.IsNew || options.Join is not null))
+                node.Runtime.UpgradeWait.Begin();
             node.Runtime.Start();
             // A removed node must not vote for another removed node.
             if (!isAlone && !RemovalMark.IsSet(node.Directory))
@@ -267,7 +269,7 @@ internal static class NodeStarter
             })
             {
                 RandomNumber = start,
-                OfferedLevel = options.FoundsAtFirstLevel ? 0 : versions.Level,
+                OfferedLevel = options.FoundingLevel ?? versions.Level,
             };
             var starts = directory.BeginStart(start);
             foreach (var store in stores.OfType<FasterStateStore>())

@@ -70,7 +70,7 @@ internal sealed class Process : IProcess
                 ClusterName = cluster.Name,
                 MasterKey = masterKey,
                 AllowUnencrypted = true,
-                FoundsAtFirstLevel = options.UpgradedAt > 0,
+                FoundingLevel = options.UpgradedAt > 0 ? 0 : null,
                 Groups = options.Groups,
                 Shards = options.ChangesShards && machine.Starts > 1 ? random.Pick([1, 2, 3]) : options.Shards,
                 ElectionTimeout = TimeSpan.FromMicroseconds(options.ElectionTimeout / SimulatedTime.Microsecond),

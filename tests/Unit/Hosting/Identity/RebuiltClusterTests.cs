@@ -102,7 +102,7 @@ public sealed class RebuiltClusterTests
     [Fact]
     public async Task No_founder_holds_writes_back_if_another_one_upgrades_manually()
     {
-        await using var cluster = new TestCluster(2, o => (o.FoundsAtFirstLevel, o.ManualUpgrade) = (true, o.NodeName == "n2"));
+        await using var cluster = new TestCluster(2, o => (o.FoundingLevel, o.ManualUpgrade) = (0, o.NodeName == "n2"));
         await cluster.StartUnsettledAsync();
         Assert.True((await cluster[0].DefaultTenant.PutAsync("k", "")).Written);
         Assert.All(cluster.Nodes, node => Assert.Equal(FeatureLevel.First, node!.Running.Open.Directory.Level));
