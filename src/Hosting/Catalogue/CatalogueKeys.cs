@@ -47,5 +47,8 @@ internal static class CatalogueKeys
     /// <summary>Returns the key that exists while a tenant is getting more partitions.</summary>
     public static byte[] GrowingOf(uint tenant) => KeyOf(GrowingPrefix, tenant);
 
+    /// <summary>Returns the key of a node's latest restart.</summary>
+    public static byte[] StartOf(string node) => Encoding.UTF8.GetBytes($"start/{node}");
+
     private static byte[] KeyOf(byte[] prefix, uint number) => [.. prefix, .. Encoding.UTF8.GetBytes(number.ToString(CultureInfo.InvariantCulture))];
 }

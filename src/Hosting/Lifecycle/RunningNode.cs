@@ -66,6 +66,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _firstReady = firstReady.Task;
         _stopping = stopping;
         node.Backups.ReadMasterKey();
+        node.Tenants.Partitions.ShouldLeaveGap = !open.Directory.IsNew || node.Options.Join is not null;
         Failovers = new FailoverDirectory(node.Catalogue, number => Runtime.Members.PastNameOf(number));
         _scrubber = new Scrubber(new ScrubbedNode(open), node.Clock, isInMemory ? 0 : node.Options.ScrubRate, _logger);
         _timer = new RoundTimer(node.Clock, RunKeepers);
@@ -300,6 +301,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             new GroupKeeper(_node.Groups, Open, _node.Routers, _logger),
             _membership,
             new EmptyFounderKeeper(Runtime, _node.Catalogue, options),
+            new StartKeeper(_node.Catalogue, Open),
             new ReplacementKeeper(_node.Members.Records, Open),
             new ZoneKeeper(_node.Groups, Runtime, Number, options),
             absences,

@@ -2,10 +2,12 @@ using System.Globalization;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Partitions;
+using RaftKv.Engine.State.Sessions;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;
 
@@ -14,6 +16,15 @@ namespace RaftKv.Hosting.Tenants;
 /// <summary>Numbers and places partitions, and creates and removes them in their groups. Thread-safe.</summary>
 internal sealed class TenantPartitions(Catalogue catalogue, GroupRequests requests, Func<HashRing?> findRing)
 {
+    /// <summary>A gap takes at most this share of the remaining numbers, so restarts cannot use them up.</summary>
+    private const int GapDivisor = 1 << 14;
+
+    /// <summary>
+    /// True if the next reservation leaves a random gap. The catalogue can be a copy, whose next numbers callers and backups already know as the
+    /// ids of other tenants.
+    /// </summary>
+    public bool ShouldLeaveGap { get; set; }
+
     /// <summary>Assigns partitions to groups, as this node knows them.</summary>
     public HashRing Ring => findRing() ?? throw new UnavailableException(UnavailableCause.NoLeader, "The node has not started yet.");
 
@@ -40,6 +51,14 @@ internal sealed class TenantPartitions(Catalogue catalogue, GroupRequests reques
     /// <summary>Reserves unique numbers for partitions, and returns the first.</summary>
     public async Task<uint> ReserveNumbersAsync(int count, CancellationToken cancellationToken)
     {
+        if (ShouldLeaveGap)
+        {
+            var (used, _) = await ReadNumberAsync(CatalogueKeys.LastPartition, cancellationToken).ConfigureAwait(false);
+            var gap = Ambient.Random.NextInt64(Math.Max(0, OwnedSession.Administrator - (long)used) / GapDivisor);
+            await catalogue.IncrementAsync(CatalogueKeys.LastPartition, gap, cancellationToken).ConfigureAwait(false);
+            ShouldLeaveGap = false;
+        }
+
         var last = await catalogue.IncrementAsync(CatalogueKeys.LastPartition, count, cancellationToken).ConfigureAwait(false);
         return last <= uint.MaxValue ? (uint)(last - count + 1) : throw new RaftKvException($"All {uint.MaxValue} partition numbers have been used.");
     }

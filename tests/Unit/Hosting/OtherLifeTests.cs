@@ -51,6 +51,23 @@ public sealed class OtherLifeTests
         Assert.False(cluster[2].Runtime.IsConnected(1));
     }
 
+    [Fact]
+    public async Task A_single_copy_stops_although_its_peer_has_missed_its_later_start()
+    {
+        await using var cluster = new TestCluster(3);
+        var copies = await RunAndCopyAsync(cluster);
+        await cluster.StartAsync(0);
+        Assert.False(await FailsAsync(await cluster.StartAsync(1)));
+        await cluster.StopAsync(0);
+        Assert.False(await FailsAsync(await cluster.StartAsync(2)));
+        await cluster.StopAsync(1);
+        copies[0].PutBack();
+
+        Assert.Matches("the cluster remembers start 2", await (await cluster.StartAsync(0)).Failure.WithPatience());
+        await cluster.StopAsync(0);
+        await (await cluster.StartAsync(1)).DefaultTenant.PutAsync("k", "v");
+    }
+
     [Theory]
     [InlineData("nothing", true)]
     [InlineData("key", false)]

@@ -77,6 +77,22 @@ public sealed class GrowingTokenTests
             () => running.Tenant.WatchAsync("", new() { From = position }).FirstAsync(batch => batch.Changes.Count > 0).AsTask());
     }
 
+    [Fact]
+    public async Task A_caller_of_a_tenant_that_a_put_back_has_lost_does_not_reach_its_namesake()
+    {
+        await using var site = await Site.StartAsync(1);
+        await site.CopyAsync();
+        await site.Node.Tenants.CreateAsync("shop");
+        using var client = site.Connect();
+        var id = (await site.Node.Parts.Catalogue.FindTenantAsync("shop", default))!.Id;
+        var kept = new Tenant(await client.Tenants.Open("shop").Client.PinAsync(id, default));
+        await kept.PutAsync("k", "first customer");
+        await site.PutBackAsync();
+        await (await site.Node.Tenants.CreateAsync("shop")).PutAsync("k", "second customer");
+        await Assert.ThrowsAsync<UnknownTenantException>(async () => await kept.GetAsync("k"));
+        Assert.Equal("second customer", (await client.Tenants.Open("shop").GetAsync("k"))?.Text);
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
