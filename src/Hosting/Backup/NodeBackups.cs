@@ -41,7 +41,7 @@ internal sealed class NodeBackups(
         if (stopping.IsCancellationRequested || link.FindNode() is null)
             throw stopping.IsCancellationRequested ? new UnavailableException(UnavailableCause.Stopping, "This node has stopped.")
                 : new UnavailableException(UnavailableCause.NoLeader, "This node has not started yet.");
-        var cluster = await tenants.Catalogue.FindBackupClusterAsync(cancellationToken).ConfigureAwait(false);
+        var cluster = await tenants.Catalogue.FindBackupClusterAsync(link.Node, cancellationToken).ConfigureAwait(false);
         var id = Registry.Cluster = $"{cluster:x16}";
         return new ClusterBackup(Cuts, cluster, _master, tenants.Catalogue.Clock)
         {
@@ -130,9 +130,10 @@ internal sealed class NodeBackups(
         var ancestors = await tenants.Catalogue.ScanAsync(CatalogueKeys.AncestorPrefix, Catalogue.Text, ReadConsistency.Stale, cancellationToken)
             .Where(entry => entry.Name != cluster).OrderBy(static entry => entry.Revision).Select(static entry => entry.Name)
             .TakeLast(MaxAncestors).ToListAsync(cancellationToken).ConfigureAwait(false);
-        var identity = link.Node.Directory.Identity;
+        var identity = link.Node.Own.Current;
         return new()
         {
+            Id = $"{identity.Cluster:x16}",
             Name = identity.ClusterName is "" ? null : identity.ClusterName,
             Node = link.Node.Runtime.Members.Members.Where(m => m.Number == identity.Number).Select(m => $"{m.Name}={m.Address}").FirstOrDefault(),
             Ancestors = ancestors is [] ? null : ancestors,

@@ -12,6 +12,9 @@ internal static class CatalogueKeys
 
     public static readonly byte[] Members = "members"u8.ToArray();
 
+    /// <summary>Key of the feature level. It exists only after an upgrade.</summary>
+    public static readonly byte[] Level = "feature-level"u8.ToArray();
+
     /// <summary>Key of the number by which backups know the cluster.</summary>
     public static readonly byte[] BackupCluster = "backup-cluster"u8.ToArray();
 

@@ -3,7 +3,7 @@ namespace RaftKv.Hosting.Cluster;
 /// <summary>The backups of a cluster. Every node knows them, also one without an archive.</summary>
 public sealed class BackupDescription
 {
-    /// <summary>The cluster's id in its backups, for <see cref="RaftKvOptions.RestoreFromCluster"/>; null until the first backup begins.</summary>
+    /// <summary>The id under which the backups have begun, usually <see cref="ClusterDescription.Id"/>; null before the first one.</summary>
     public string? Cluster { get; init; }
 
     /// <summary>Time of the newest backup of all tenants, in an archive or outside; null if the cluster knows of none.</summary>
@@ -24,7 +24,7 @@ public sealed class BackupDescription
     /// <summary>Problems of the archive, each in a sentence.</summary>
     public IReadOnlyList<string> Problems { get; init => field = value ?? []; } = [];
 
-    /// <summary>Describes the newest restore point, the nodes of the archive, and the id.</summary>
+    /// <summary>Describes the newest restore point, and the nodes of the archive.</summary>
     internal string Summarize() =>
         AgeSeconds switch
         {
@@ -35,8 +35,7 @@ public sealed class BackupDescription
             _ => $"the newest restore point is {AgeSeconds / 86_400} days old",
         }
         + (Writers.Count == 0 ? "" : $"; the archive is written by {string.Join(", ", Writers)}")
-        + (Standbys.Count == 0 ? "" : $"; {string.Join(", ", Standbys)} can take over")
-        + (Cluster is null ? "" : $"; the cluster's id is {Cluster}");
+        + (Standbys.Count == 0 ? "" : $"; {string.Join(", ", Standbys)} can take over");
 
     /// <summary>Returns the problems that are not already shown as those of a node.</summary>
     internal IEnumerable<string> ProblemsBeside(IEnumerable<NodeDescription> nodes) =>

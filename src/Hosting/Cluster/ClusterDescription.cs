@@ -76,6 +76,10 @@ public sealed record GroupDescription(
 /// <summary>The cluster as one node sees it. GET /v1/cluster returns it.</summary>
 public sealed record ClusterDescription(IReadOnlyList<NodeDescription> Nodes, uint DefaultGroup, IReadOnlyList<GroupDescription> Groups)
 {
+    /// <summary>The id of the cluster, in hexadecimal digits; null until the cluster is created. A recovery draws a new one.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? Id { get; init; }
+
     /// <summary>The meta group, which holds the catalogue of tenants; null if it is not known.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public GroupDescription? Meta { get; init; }
@@ -93,6 +97,9 @@ public sealed record ClusterDescription(IReadOnlyList<NodeDescription> Nodes, ui
     /// <summary>The newest restore point and the archive; null while a node starts, and until an upgrade from 0.4 is complete.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public BackupDescription? Backups { get; init; }
+
+    /// <summary>The id for operators, with that of the backups if those have begun under another one; null without an id.</summary>
+    internal string? IdSummary => Id is null || (Backups?.Cluster ?? Id) == Id ? Id : $"{Id} (its backups continue those of {Backups!.Cluster})";
 
     /// <summary>The check of the answering node's stored data; null if it is switched off.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]

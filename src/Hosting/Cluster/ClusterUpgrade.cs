@@ -1,4 +1,3 @@
-using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine.State;
@@ -27,7 +26,7 @@ namespace RaftKv.Hosting.Cluster;
 /// </remarks>
 internal sealed class ClusterUpgrade(MemberRecords members, Catalogue catalogue, NodeLink link)
 {
-    private static readonly byte[] Key = Encoding.UTF8.GetBytes("feature-level");
+    private static readonly byte[] Key = CatalogueKeys.Level;
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Returns the level from this node's replica of the catalogue, which can be slightly behind.</summary>

@@ -197,6 +197,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             _node.DefaultGroup,
             [.. groups[false]])
         {
+            Id = Open.Own.Current is { IsFinal: true } identity ? $"{identity.Cluster:x16}" : null,
             Meta = groups[true].FirstOrDefault(),
             FeatureLevel = runtime.FeatureLevel,
             Zones = ZoneDescription.ListOf(runtime.Groups, members, runtime.Meta.Configuration,
@@ -296,7 +297,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         [
             new LimitsKeeper(_node.Catalogue, _node.Tenants.Databases, _node.Limiters, Runtime),
             _refusedTenants,
-            new BackupIdentityKeeper(_node.Catalogue, _node.Backups.Registry, _loggers.CreateLogger<ArchiveKeeper>()),
+            new BackupIdentityKeeper(_node.Catalogue, _node.Backups.Registry, Open, _loggers.CreateLogger<ArchiveKeeper>()),
             _node.Backups.Registry,
             new GroupKeeper(_node.Groups, Open, _node.Routers, _logger),
             _membership,

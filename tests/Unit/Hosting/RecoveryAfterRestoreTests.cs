@@ -18,7 +18,9 @@ public sealed class RecoveryAfterRestoreTests
         await using var cluster = new TestCluster(3);
         await cluster.StartAllAsync();
         await Task.WhenAll(cluster.Nodes.Select(n => n!.FirstReady)).WithPatience();
+        var id = cluster[1].Describe().Id;
         var before = await cluster[0].Parts.Backups.OpenAsync(default);
+        Assert.Equal(id, before.Cluster);
         for (var i = 2; i >= 0; i--)
             await cluster.StopAsync(i);
         await SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(default).WithPatience();
@@ -28,6 +30,13 @@ public sealed class RecoveryAfterRestoreTests
         Assert.Equal(before.Cluster, after.Cluster);
         Assert.Null(before.RecoveredAt);
         Assert.NotNull(after.RecoveredAt);
+
+        await Wait.UntilAsync(() => survivor.Describe().Backups is not null);
+        var (directory, status) = (cluster.DirectoryOf(0) + ".backups", survivor.Describe());
+        Assert.Equal($"{status.Id} (its backups continue those of {id})", status.IdSummary);
+        await survivor.BackupAsync(Directory.CreateDirectory(directory).FullName);
+        foreach (var known in new[] { id, status.Id })
+            await survivor.RestoreAsync(directory, new() { FromCluster = known, Replace = true });
     }
 
     /// <summary>Revisions far ahead of the date would stay above those of a later restore.</summary>

@@ -45,7 +45,7 @@ public sealed class ClusterArchiveTests : IDisposable
         await cluster.Clock.AdvanceAsync(TimeSpan.FromHours(3));
         Assert.Equal(whole.Time, (await AwaitBackupsAsync(other, b => b.AgeSeconds >= 3 * 3600)).NewestRestorePoint);
         var id = (await BackupVerification.RunAsync(_home)).RestorePoints[0].Cluster;
-        Assert.Equal($"Backups: the newest restore point is 3 h old; the cluster's id is {id}.",
+        Assert.Equal($"Backups: the newest restore point is 3 h old. The cluster's id is {id}.",
             ClusterSummary.Of(other.Describe(), other.DescribeReadiness()).Backups);
         Assert.Equal(HealthStatus.Healthy, await CheckHealthAsync(other));
         Assert.Equal(["raftkv.backup.newest.age"], FindMetrics(other));

@@ -14,7 +14,7 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
     /// <summary>Part of a quota, in percent, from which a tenant is reported.</summary>
     private const int NearlyFull = 90;
 
-    /// <summary>The age of the newest restore point; null if the node does not know the backups.</summary>
+    /// <summary>The age of the newest restore point, and the id for a restore; null if the node does not know the backups.</summary>
     public string? Backups { get; init; }
 
     public static ClusterSummary Of(ClusterDescription cluster, ReadinessDescription readiness, LiveDetails? details = null)
@@ -50,9 +50,10 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
             nodes += $" One failure {risk}.";
         if (isServing && ZoneSummary.DescribeRisk(cluster) is { } zoneRisk)
             nodes += $" {zoneRisk}";
+        var id = cluster.IdSummary is { } known ? $" The cluster's id is {known}." : "";
         return new ClusterSummary(HeadlineOf(quorums), nodes, problems, isServing)
         {
-            Backups = cluster.Backups is { } backups ? $"Backups: {backups.Summarize()}." : null,
+            Backups = cluster.Backups is { } backups ? $"Backups: {backups.Summarize()}.{id}" : null,
         };
     }
 

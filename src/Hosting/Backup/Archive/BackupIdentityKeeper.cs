@@ -4,25 +4,25 @@ using RaftKv.Hosting.Node;
 
 namespace RaftKv.Hosting.Backup;
 
-/// <summary>Shows the cluster's id in backups in a node's status and log. After the loss of the cluster, only a log can still tell it.</summary>
-internal sealed partial class BackupIdentityKeeper(Catalogue catalogue, BackupRegistry registry, ILogger logger) : IKeeper
+/// <summary>Follows the id of the backups, and logs that of the cluster. After the loss of the cluster, only a log can still tell it.</summary>
+internal sealed partial class BackupIdentityKeeper(Catalogue catalogue, BackupRegistry registry, OpenNode node, ILogger logger) : IKeeper
 {
-    private string? _logged;
+    private bool _isLogged;
 
-    public bool IsDue(KeeperRound round) => round.HasCatalogueChanged;
+    public bool IsDue(KeeperRound round) => _isLogged ? round.HasCatalogueChanged && registry.Cluster is null : node.Own.Current.IsFinal;
 
     public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
+        var id = $"{node.Own.Current.Cluster:x16}";
+        if (!_isLogged)
+            LogIdentity(logger, id);
+        _isLogged = true;
         var stored = await catalogue.ReadAsync(CatalogueKeys.BackupCluster, Catalogue.Text, ReadConsistency.Stale, cancellationToken)
             .ConfigureAwait(false);
-        var cluster = stored is null ? null : $"{ulong.Parse(stored.Record, CultureInfo.InvariantCulture):x16}";
-        if (cluster == _logged)
-            return;
-        registry.Cluster = _logged = cluster;
-        if (cluster is not null)
-            LogIdentity(logger, cluster);
+        if (stored is not null)
+            registry.Cluster = $"{ulong.Parse(stored.Record, CultureInfo.InvariantCulture):x16}";
     }
 
-    [LoggerMessage(388, LogLevel.Information, "the backups of this cluster have the id {cluster}; RestoreFromCluster and --from-cluster take it")]
+    [LoggerMessage(388, LogLevel.Information, "this cluster has the id {cluster}; RestoreFromCluster and --from-cluster take it")]
     private static partial void LogIdentity(ILogger logger, string cluster);
 }

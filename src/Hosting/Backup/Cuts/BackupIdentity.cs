@@ -1,5 +1,7 @@
 using System.Globalization;
 using RaftKv.Engine;
+using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Hosting.Node;
 
 namespace RaftKv.Hosting.Backup;
 
@@ -7,11 +9,11 @@ namespace RaftKv.Hosting.Backup;
 internal static class BackupIdentity
 {
     /// <summary>
-    /// Returns the number by which backups know this cluster. The first call draws it. Nodes that found a cluster again, with the same names and
-    /// addresses, use the same number among themselves, but a restore must tell the new cluster from the lost one.
+    /// Returns the number by which backups know this cluster. The first call stores the cluster's id. It draws a number instead if
+    /// the cluster may have been founded before version 0.5, when all clusters with the same settings got the same id.
     /// </summary>
     /// <exception cref="UnavailableException">The meta group has no leader.</exception>
-    public static async Task<ulong> FindBackupClusterAsync(this Catalogue catalogue, CancellationToken cancellationToken)
+    public static async Task<ulong> FindBackupClusterAsync(this Catalogue catalogue, OpenNode node, CancellationToken cancellationToken)
     {
         var (cluster, _) = await catalogue.UpdateAsync(PrepareAsync, cancellationToken).ConfigureAwait(false);
         return cluster;
@@ -20,7 +22,9 @@ internal static class BackupIdentity
         {
             if (await catalogue.ReadAsync(CatalogueKeys.BackupCluster, Catalogue.Text, cancellationToken).ConfigureAwait(false) is { } known)
                 return ulong.Parse(known.Record, CultureInfo.InvariantCulture);
-            var number = BitConverter.ToUInt64(Ambient.RandomBytes(sizeof(ulong)));
+            var hasOwnId = node.Directory.Level >= SetFeatureLevelCommand.DatedLevel
+                && await catalogue.RevisionOfAsync(CatalogueKeys.Level, cancellationToken).ConfigureAwait(false) == 0;
+            var number = hasOwnId ? node.Own.Current.Cluster : BitConverter.ToUInt64(Ambient.RandomBytes(sizeof(ulong)));
             update.Require(CatalogueKeys.BackupCluster, 0).Put(CatalogueKeys.BackupCluster, number).RetryIfOutcomeIsUnknown();
             return number;
         }

@@ -4,9 +4,12 @@ using RaftKv.Hosting.Settings;
 
 namespace RaftKv.Hosting.Backup;
 
-/// <summary>The facts by which an operator recognizes the cluster of a backup. Only messages use them.</summary>
+/// <summary>The facts by which an operator recognizes the cluster of a backup.</summary>
 internal sealed record BackupSource : CatalogueObject
 {
+    /// <summary>The id in the cluster's status. It differs from <see cref="BackupHeader.Cluster"/> after a recovery or an upgrade.</summary>
+    public string? Id { get; init; }
+
     /// <summary>Name of the cluster; null if it has none.</summary>
     public string? Name { get; init; }
 
@@ -22,6 +25,8 @@ internal sealed record BackupSource : CatalogueObject
     /// <summary>Returns a printable phrase for each fact that a header has.</summary>
     public static IEnumerable<string> Describe(BackupHeader header)
     {
+        if (header.Source?.Id is { } id && id != header.Cluster)
+            yield return $"continued by {PrintableText.Of(id)}";
         if (header.Source?.Name is { } name)
             yield return $"named '{PrintableText.Of(name)}'";
         if ((header.Source?.Node ?? header.Archive) is { } node)

@@ -83,7 +83,9 @@ internal sealed class BackupChoice(BackupDirectory directory, RestoreOptions wan
         var (cluster, clusters) = (wanted.FromCluster, directory.Moments.GroupBy(m => m.Header.Cluster).ToList());
         if (cluster is null && clusters.Count <= 1)
             return [.. directory.Moments];
-        if (clusters.Find(c => c.Key.Equals(cluster, StringComparison.OrdinalIgnoreCase)) is { } found)
+        // Clusters that were founded before version 0.5 can show the same id.
+        var named = clusters.FindAll(c => c.Select(m => m.Header.Source?.Id ?? c.Key).Contains(cluster, StringComparer.OrdinalIgnoreCase));
+        if ((clusters.Find(c => c.Key.Equals(cluster, StringComparison.OrdinalIgnoreCase)) ?? (named is [var only] ? only : null)) is { } found)
             return [.. found];
         var known = clusters.Count == 0 ? "none" : string.Join(", ", clusters.Select(c => Describe(c, clusters)));
         if (directory.Backups.LastOrDefault(b => b.Header is null) is { } unreadable)

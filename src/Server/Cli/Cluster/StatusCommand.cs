@@ -98,6 +98,8 @@ internal static class StatusCommand
         console.WriteTable(groups);
         if (cluster.Zones is not null)
             ShowZones(cluster, console);
+        if (cluster.IdSummary is { } id)
+            console.MarkupLine($"cluster id: {Markup.Escape(PrintableText.Of(id))}");
         if (cluster.Memory is { } memory)
             Show(memory, console);
         // The check does not read a damaged store that was set aside.

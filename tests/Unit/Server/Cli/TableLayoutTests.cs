@@ -117,11 +117,13 @@ public class TableLayoutTests
     {
         var cluster = new ClusterDescription([new("n1", "a:1", true) { Problem = "no mount" }], 1, [])
         {
+            Id = "1f",
             Backups = new() { AgeSeconds = 600, Problems = ["node n1: no mount", "node n2: [full]"] },
         };
         using var text = new StringWriter();
         StatusCommand.Show(cluster, Console(text, 100));
         Assert.Matches(@"backups: the newest restore point is 10 min old\s+backups: node n2: \[full]\s+n1: no mount", text.ToString());
+        Assert.Contains("cluster id: 1f", text.ToString(), StringComparison.Ordinal);
     }
 
     [Fact]
