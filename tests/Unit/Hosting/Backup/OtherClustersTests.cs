@@ -47,6 +47,25 @@ public sealed class OtherClustersTests
         Assert.Matches("another cluster writes .*node n1.*it was recovered at", Assert.Single(old.Status.Problems));
     }
 
+    [Theory]
+    [InlineData(false, 3, true)]
+    [InlineData(false, 50, true)]
+    [InlineData(true, 3, true)]
+    [InlineData(true, 50, false)]
+    public async Task Only_a_recovered_cluster_removes_the_files_of_the_other_life_once_that_has_ended(bool isRecovered, int hours, bool areKept)
+    {
+        var old = new ArchivingNodes(_clock, _places, ArchiveBucket.Url);
+        var recovered = new ArchivingNodes(_clock, _places, ArchiveBucket.Url) { RecoveredAt = _clock.GetUtcNow() };
+        var (running, stopped) = isRecovered ? (recovered, old) : (old, recovered);
+        running.Options = running.Options with { Keep = TimeSpan.FromHours(1) };
+        await stopped.RunAsync(3, stopped.Start("n1"));
+        var keeper = running.Start("n1");
+        await running.RunAsync(1, keeper);
+        _clock.Advance(TimeSpan.FromHours(hours));
+        await running.RunAsync(1, keeper);
+        Assert.Equal(areKept ? "n1:2 n1:3" : "n1:2", await running.DescribeChainsAsync());
+    }
+
     [Fact]
     public async Task A_cluster_with_a_wrong_clock_is_reported_only_if_it_still_writes()
     {
