@@ -1,5 +1,7 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;
 
@@ -9,23 +11,39 @@ namespace RaftKv.Hosting.Cluster;
 /// Ends the start of a single founder that has created a second cluster by mistake, as after a missing mount. The members that had joined its first
 /// cluster ask it to dial them. But so do the old machines of a cluster that was created again on purpose.
 /// </summary>
-/// <remarks>Invariant: a cluster that has a key, or has ever had a tenant, a restore or another member, goes on: <c>OtherLifeTests</c>.</remarks>
+/// <remarks>Invariant: a cluster that has data, or has ever had a tenant, a restore or another member, goes on: <c>OtherLifeTests</c>.</remarks>
 internal sealed class EmptyFounderKeeper(NodeRuntime runtime, Catalogue catalogue, RaftKvOptions options) : IKeeper
 {
     /// <summary>Nanoseconds after the start in which running members reach this node.</summary>
     private const long StartTime = 10_000_000_000;
 
-    private long _until = runtime.Now + StartTime;
+    /// <summary>Nanoseconds after its last request at which such a member counts as stopped.</summary>
+    private const long MaxSilence = 60_000_000_000;
 
-    public bool IsDue(KeeperRound round) => round.Now < _until && runtime.Refusals.StrangersClaim is not null
-        && runtime.Members is { Version: 1, Members.Count: 1 } && options.RestoreFrom is null;
+    private long _until = runtime.Now + StartTime;
+    private long _claimedAt;
+    private volatile string? _claim;
+
+    /// <summary>Describes such a member for the status of a node that goes on; null if there is none. Thread-safe.</summary>
+    public string? Problem => _claim is { } claim ? $"a member of an earlier cluster still runs: {claim}" : null;
+
+    public bool IsDue(KeeperRound round)
+    {
+        if (runtime.Refusals.TakeStrangersClaim() is { } claim)
+            (_claim, _claimedAt) = (claim, round.Now);
+        else if (round.Now - _claimedAt > MaxSilence)
+            _claim = null;
+        return round.Now < _until && _claim is not null && runtime.Members is { Version: 1, Members.Count: 1 } && options.RestoreFrom is null;
+    }
 
     public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
-        var usage = await new GroupRequests(runtime, catalogue.Timeout).ReadUsageAsync(runtime.DefaultRoute, OperationKind.Read, cancellationToken)
-            .ConfigureAwait(false);
-        if (await catalogue.RevisionOfAsync(CatalogueKeys.LastPartition, cancellationToken).ConfigureAwait(false) == 0 && usage.Keys == 0)
-            runtime.Fail($"this node has no data, and its earlier cluster still has a member: {runtime.Refusals.StrangersClaim}");
+        // A service writes its key ring and its locks as soon as it runs.
+        var key = await new GroupRequests(runtime, catalogue.Timeout)
+            .SendAsync(runtime.DefaultRoute, OperationKind.Read, FindApplicationKeyCommand.Encode, cancellationToken).ConfigureAwait(false);
+        if (key.Status == ResultStatus.NotFound
+            && await catalogue.RevisionOfAsync(CatalogueKeys.LastPartition, cancellationToken).ConfigureAwait(false) == 0)
+            runtime.Fail($"this node has no data, and its earlier cluster still has a member: {_claim}");
         _until = long.MinValue;
     }
 }

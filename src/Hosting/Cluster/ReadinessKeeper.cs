@@ -18,21 +18,27 @@ internal sealed class ReadinessKeeper(OpenNode node, Func<string> explain, Round
 
     // Nanoseconds after the start at which a node that was never ready logs the reason. The time doubles with each message.
     private long _lateAfter = 5_000_000_000;
+    private bool _isMessageDue;
+
+    /// <summary>Completes after the initial restore, before which the node serves no client.</summary>
+    public required Task Restored { get; init; }
 
     public bool IsDue(KeeperRound round) => true;
 
     public Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
         var isChanged = _readiness.Sample(node.Runtime.Now);
-        if (!_readiness.IsStable)
+        if (!_readiness.IsStable || _isMessageDue)
             timer.RunSoon();
         // A node that never becomes ready has no change to log, so the reason is logged after some time.
         var isLate = !firstReady.Task.IsCompleted && round.Now - _startedAt >= _lateAfter;
-        if (cancellationToken.IsCancellationRequested || !(isChanged || isLate))
+        if (cancellationToken.IsCancellationRequested || !(isChanged || isLate || _isMessageDue))
             return Task.CompletedTask;
+        _isMessageDue = _readiness.IsReady && !Restored.IsCompletedSuccessfully;
         if (_readiness.IsReady && node.Own.Current.IsFinal)
         {
-            NodeLog.Ready(logger, node.Directory.Identity.Name);
+            if (!_isMessageDue)
+                NodeLog.Ready(logger, node.Directory.Identity.Name);
             firstReady.TrySetResult();
         }
         else

@@ -39,6 +39,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     private readonly CancellationToken _stopping;
     private readonly RoundTimer _timer;
     private readonly MembershipKeeper _membership;
+    private readonly EmptyFounderKeeper _founder;
     private readonly RefusedTenants _refusedTenants;
     private readonly ReadinessKeeper _readiness;
     private readonly SingleNodeStart? _singleStart;
@@ -72,8 +73,12 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _timer = new RoundTimer(node.Clock, RunKeepers);
         _membership = new MembershipKeeper(node.Members, open, node.Options, _logger);
         Runtime.Refusals.HasServed = _membership.HasServed;
+        _founder = new EmptyFounderKeeper(Runtime, node.Catalogue, node.Options);
         _refusedTenants = new RefusedTenants(node.Catalogue, Runtime);
-        _readiness = new ReadinessKeeper(Open, () => DescribeReadiness().Explain(Describe()), _timer, firstReady, _logger);
+        _readiness = new ReadinessKeeper(Open, () => DescribeReadiness().Explain(Describe()), _timer, firstReady, _logger)
+        {
+            Restored = node.Tenants.Clients.Restored,
+        };
         _singleStart = isInMemory ? null : new SingleNodeStart(node, open, _logger);
         _keepers = new KeeperLoop(CreateKeepers(isInMemory), CreateLeaderKeepers, Task.Run, LogDefect, stopping);
         var (portLog, admissionLog) = (new PortLog(_logger, Runtime, node.Audit), loggers.CreateLogger(LogCategories.Clients));
@@ -190,7 +195,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
                         Version = runtime.ProgramOf(m.Number),
                         Zone = runtime.Groups.Layout.ZoneOf(m.Number),
                         DisconnectedAt = runtime.DisconnectedAt(m.Number) is { } time ? DateTimeOffset.FromUnixTimeMilliseconds(time) : null,
-                        Problem = _refusedTenants.ProblemOf(m.Number) ?? (m.Name == _node.Name ? _archive?.Problem : null),
+                        Problem = _refusedTenants.ProblemOf(m.Number) ?? (m.Name == _node.Name ? _founder.Problem ?? _archive?.Problem : null),
                         LacksOnlyMemory = runtime.LacksOnlyMemory(m.Number),
                     }),
             ],
@@ -301,7 +306,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             _node.Backups.Registry,
             new GroupKeeper(_node.Groups, Open, _node.Routers, _logger),
             _membership,
-            new EmptyFounderKeeper(Runtime, _node.Catalogue, options),
+            _founder,
             new StartKeeper(_node.Catalogue, Open),
             new ReplacementKeeper(_node.Members.Records, Open),
             new ZoneKeeper(_node.Groups, Runtime, Number, options),

@@ -70,6 +70,7 @@ public sealed class OtherLifeTests
 
     [Theory]
     [InlineData("nothing", true)]
+    [InlineData("lock", true)]
     [InlineData("key", false)]
     [InlineData("tenant", false)]
     [InlineData("member", false)]
@@ -82,6 +83,7 @@ public sealed class OtherLifeTests
         await (has switch
         {
             "key" => node.DefaultTenant.PutAsync("k", "v").AsTask(),
+            "lock" => Task.Run(async () => await node.DefaultTenant.AcquireLockAsync("job", "me", TimeSpan.FromHours(1))),
             "tenant" => node.Tenants.CreateAsync("shop"),
             "member" => cluster.JoinAsync("n2"),
             "time" => FailsAsync(node, seconds: 11),
@@ -90,6 +92,10 @@ public sealed class OtherLifeTests
         await Wait.UntilAsync(() => has != "member" || node.Runtime.Members.Members.Count == 2);
         Assert.False(node.Runtime.Refusals.RecordRefusal(4, RefusalCode.Incarnation, "another directory", node.Runtime.Members));
         Assert.Equal(fails, await FailsAsync(node));
+        if (fails)
+            return;
+        Assert.Matches("earlier cluster still runs: another directory", node.Describe().Nodes[0].Problem);
+        await Wait.UntilAsync(() => node.Describe().Nodes[0].Problem is null);
     }
 
     private static async Task<DirectoryCopy[]> RunAndCopyAsync(TestCluster cluster)

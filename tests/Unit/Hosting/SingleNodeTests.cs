@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
 using RaftKv.Hosting;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Harness.Backup;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
@@ -76,6 +77,21 @@ public sealed class SingleNodeTests : IDisposable
             (new() { Members = [new("n1", "127.0.0.1:7001")] }, "NodeName is "),
         })
             Assert.StartsWith(problem, Assert.Throws<ArgumentException>(options.Validate).Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    [Trait(Timing.Name, Timing.Simulated)]
+    public async Task The_log_calls_a_node_ready_only_after_its_initial_restore()
+    {
+        var (backup, options, log) = (new MemoryBackup(), Options("n1"), new LineLog());
+        backup.Put(backup.Add("default", null), "k", "v");
+        var objects = new MemoryObjects { BeforeRequest = (_, token) => Wait.SimulatedAsync(TimeSpan.FromSeconds(2), token) };
+        objects.Objects["backup.raftkv"] = await backup.WriteAsync();
+        (options.RestoreFrom, options.BackupStores) = ("s3://b", [objects.Store]);
+        (options.NodeName, options.Members) = ("n1", [new("n1", "n1:7001")]);
+        await using var node = await RaftKvNode.StartAsync(options, log);
+        await Wait.UntilAsync(() => log.Lines.Any(line => line.Contains("is ready", StringComparison.Ordinal)));
+        Assert.DoesNotMatch("is ready.*the cluster is restored", string.Concat(log.Lines));
     }
 
     private static string AddressOf(RaftKvNode node) => node.Describe().Nodes.Single(n => n.Name == node.Name).Address;

@@ -1,6 +1,9 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Transfers;
+using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.State.Partitions;
 using RaftKv.Hosting.Cluster;
 using Xunit;
@@ -66,6 +69,17 @@ public sealed class SurvivorPlanTests
         var known = Known with { Tenants = [("default:0:3", Shop with { Partitions = [new(1, 2)] })] };
         Assert.Equal(["default"], Plan(known, Copy(2, 1, Held)).Inconsistent);
         Assert.Equal("default", Assert.Single(Plan(known).Missing).Tenant);
+    }
+
+    [Theory]
+    [InlineData(9, 0)]
+    [InlineData(10, 1)]
+    public void A_default_tenant_with_keys_is_missing_if_its_group_has_not_seen_a_committed_restore(ulong order, int missing)
+    {
+        using var activate = new PooledBuffer();
+        ActivateCommand.Encode(activate, order, 0, default, PartitionGuards.None);
+        var restore = new RestoreRecord(2, ["default"], [new(0, 1)]) { IsCommitted = true, ActivateDefault = activate.Span.ToArray() };
+        Assert.Equal(missing, Plan(Known with { Restores = [restore] }, Copy(1, 1, Held)).Missing.Count);
     }
 
     private static PartitionCopy Copy(uint group, uint number, PartitionPhase phase, int keys = 5) =>

@@ -28,7 +28,7 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
         problems.AddRange(cluster.Groups.Where(g => g.IsGivenUp).Select(g => new ClusterProblem(
             Text($"Group {g.Id} was given up, and its keys are lost. Restore its tenants from a backup."), "raftkv tenant list")));
         problems.AddRange(groups.Where(g => g.IsBeingRepaired).Select(g => new ClusterProblem(
-            Text($"Group {g.Id} is being repaired on this node; the other nodes serve it: {g.HaltReason}"))));
+            Text($"Group {g.Id} is being repaired on this node, which needs another node with sound data: {g.HaltReason}"))));
         if (cluster.Scrub is { DamagedParts: > 0 and var parts })
             problems.Add(new(Text($"{parts} {(parts == 1 ? "part" : "parts")} of this node's stored data are damaged: see its log.")));
         problems.AddRange(quorums.Halted.Select(DescribeHalt));

@@ -11,7 +11,7 @@ namespace RaftKv.Consensus.Groups.Peers;
 internal sealed class PeerRefusals
 {
     private readonly HashSet<ulong> _refusingPeers = [];
-    private volatile string? _strangersClaim;
+    private string? _strangersClaim;
 
     /// <summary>Returns true if this node's identity is final.</summary>
     public Func<bool> IsFounded { get; set; } = static () => false;
@@ -19,8 +19,8 @@ internal sealed class PeerRefusals
     /// <summary>Returns true if this process has been part of a cluster with a leader.</summary>
     public Func<bool> HasServed { get; set; } = static () => false;
 
-    /// <summary>The reason of a node that is no member, and knows this node with another data directory; null if there is none.</summary>
-    public string? StrangersClaim => _strangersClaim;
+    /// <summary>Returns the reason of a node that is no member, and knows this node with another directory; null if there is no new one.</summary>
+    public string? TakeStrangersClaim() => Interlocked.Exchange(ref _strangersClaim, null);
 
     /// <summary>Notes that a peer has accepted this node's connection.</summary>
     public void OnConnected(ulong peer)

@@ -67,7 +67,7 @@ internal sealed partial class DefectLog(ILogger logger)
     [LoggerMessage(56, LogLevel.Error, "{sentence}. Other groups continue")]
     private partial void LogUnknownCommand(string sentence);
 
-    [LoggerMessage(57, LogLevel.Error, "{sentence}. The other nodes serve the group meanwhile")]
+    [LoggerMessage(57, LogLevel.Error, "{sentence}. Other nodes serve the group meanwhile, if their data is sound")]
     private partial void LogStateRequested(string sentence);
 
     [LoggerMessage(58, LogLevel.Information, "group {group} has a sound state on this node again: the leader has sent it")]

@@ -58,6 +58,10 @@ public static class ActivateCommand
         Encode(into, BeginImportCommand.Backup, number, lastRevision, [], released.Span);
     }
 
+    /// <summary>Returns the transfer's number in an encoded command. For a restore, that is also its order.</summary>
+    public static ulong NumberOf(ReadOnlySpan<byte> command) =>
+        new ByteReader(command[(CommandEnvelope.Size + sizeof(uint))..]).TryReadUInt64(out var number) ? number : 0;
+
     private static bool TryApply(CommandContext context, ReadOnlySpan<byte> body)
     {
         var reader = new ByteReader(body);
