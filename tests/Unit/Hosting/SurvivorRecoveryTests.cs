@@ -158,6 +158,25 @@ public sealed class SurvivorRecoveryTests
     }
 
     [Theory]
+    [InlineData("", 1, true)]
+    [InlineData("", 3, false)]
+    [InlineData("02", 1, false)]
+    public async Task The_mark_of_another_version_keeps_its_meaning(string mark, int members, bool starts)
+    {
+        await using var cluster = new TestCluster(members);
+        await cluster.StartAllAsync();
+        await Task.WhenAll(Enumerable.Range(0, members).Select(cluster.StopAsync));
+        AtomicFile.Replace(new PhysicalFileSystem(), Path.Combine(cluster.DirectoryOf(0), "recovering"), Convert.FromHexString(mark));
+        if (!starts)
+        {
+            Assert.Matches("was interrupted", (await Assert.ThrowsAsync<RaftKvStartException>(() => cluster.StartAsync(0))).Message);
+            await SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(acceptsLoss: false);
+        }
+
+        await (await cluster.StartAsync(0)).DefaultTenant.PutAsync("k", "v");
+    }
+
+    [Theory]
     [InlineData("identity")]
     [InlineData("groups")]
     [InlineData("recovering")]

@@ -47,6 +47,24 @@ public sealed class StartRegistryTests
         Assert.True(registry.IsKnown(new NodeStart(101, 9)));
     }
 
+    /// <summary>The bytes are those of release 0.5. <c>ReleasedDataTests</c> opens the files of all releases.</summary>
+    [Fact]
+    public void An_outlived_start_is_one_more_peer_in_the_released_format()
+    {
+        var released = _files[Path] = Convert.FromHexString(
+            "524146544b565354010000000500000000000000050000000300000007b3988e9f42ce2ae92e8ebd07b21a53119b17001668667b51d024545cdd4e90"
+            + "9746d9f3970343a702000000000000000100000000000000db05bbb83d20f98803000000000000000100000000000000d194d6fadaa7b769"
+            + "0400000000000000010000000000000085929db0b68f3e75139f3266");
+        var (registry, lost) = (Begin(6), new NodeStart(6, 60));
+        Assert.False(registry.TryOutlive(2, lost));
+        registry.HasServed = () => true;
+        Assert.True(registry.TryOutlive(2, lost));
+        Assert.Equal(released[..12], _files[Path][..12]);
+        Assert.Equal((released.Length + 8 + 24, 4), (_files[Path].Length, (int)_files[Path][24]));
+        Assert.Equal(new NodeStart(1, 0x88f9203db8bb05db), Begin(7).StartOf(2));
+        Assert.True(Begin(8).TryOutlive(2, lost));
+    }
+
     [Fact]
     public void A_saved_start_of_a_peer_survives_a_power_failure()
     {

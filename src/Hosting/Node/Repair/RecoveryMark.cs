@@ -5,14 +5,16 @@ namespace RaftKv.Hosting.Node;
 
 /// <summary>
 /// The file <c>recovering</c>, which a data directory has during <c>raftkv recover</c>. After half a recovery, the node could repeat revisions and
-/// fencing tokens of its lost cluster. The file has one byte. Up to version 0.5 it was empty, and stayed until the node's next start.
+/// fencing tokens of its lost cluster. Its only byte is the version of its format.
+/// Up to release 0.5 it was empty, and stayed until the node's next start.
 /// </summary>
 internal static class RecoveryMark
 {
     private const string Name = "recovering";
+    private const byte Version = 1;
 
     /// <summary>Creates the mark; durable on return.</summary>
-    public static void Set(IFileSystem files, string directory) => AtomicFile.Replace(files, Path.Combine(directory, Name), [1]);
+    public static void Set(IFileSystem files, string directory) => AtomicFile.Replace(files, Path.Combine(directory, Name), [Version]);
 
     /// <summary>True if a recovery has begun and not ended. One with an empty mark has ended if it has left one member.</summary>
     public static bool IsInterrupted(DataDirectory directory) =>
