@@ -1,5 +1,8 @@
+using System.IO.Hashing;
+using System.Net;
 using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
+using System.Text;
 using System.Threading.Channels;
 
 namespace RaftKv.Engine;
@@ -32,6 +35,10 @@ public static class Ambient
         simulator.Random.NextBytes(bytes);
         return bytes;
     }
+
+    /// <summary>Returns the address of a host in a simulation, which has no DNS; null outside of one. Each name has its own.</summary>
+    public static IPAddress[]? FindSimulatedAddresses(string host) => s_simulator is null ? null
+        : [IPAddress.TryParse(host, out var address) ? address : new IPAddress(XxHash128.Hash(Encoding.UTF8.GetBytes(host.ToUpperInvariant())))];
 
     public static Guid NewGuid() => s_simulator is null ? Guid.NewGuid() : new Guid(RandomBytes(16));
 

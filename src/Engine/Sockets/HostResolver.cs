@@ -29,6 +29,8 @@ public sealed class HostResolver(Func<string, Task<IPAddress[]>> lookUp)
     {
         if (IPAddress.TryParse(host, out var address))
             return [address];
+        if (Ambient.FindSimulatedAddresses(host) is { } simulated)
+            return simulated;
         Entry entry;
         Task wait;
         lock (_gate)
@@ -53,7 +55,7 @@ public sealed class HostResolver(Func<string, Task<IPAddress[]>> lookUp)
     public bool HasFailed(string host)
     {
         lock (_gate)
-            return _names.GetValueOrDefault(host)?.Failure is not null;
+            return Ambient.Simulator is null && _names.GetValueOrDefault(host)?.Failure is not null;
     }
 
     /// <summary>True if the latest look-up of a host returns this address within the timeout, or the host is an IP address.</summary>

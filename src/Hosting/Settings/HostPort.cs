@@ -97,7 +97,7 @@ internal readonly record struct HostPort(string Host, int Port)
     {
         if (Address is { } address)
             return new IPEndPoint(address, Port);
-        var addresses = await Dns.GetHostAddressesAsync(Host, cancellationToken);
+        var addresses = Ambient.FindSimulatedAddresses(Host) ?? await Dns.GetHostAddressesAsync(Host, cancellationToken);
         return addresses.Length > 0 ? new IPEndPoint(addresses[0], Port) : throw new SocketException((int)SocketError.HostNotFound);
     }
 

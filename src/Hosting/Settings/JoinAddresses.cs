@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using RaftKv.Engine;
 
 namespace RaftKv.Hosting.Settings;
 
@@ -38,7 +39,8 @@ internal sealed class JoinAddresses
             return _listed;
         try
         {
-            var addresses = await Dns.GetHostAddressesAsync(name.Host, cancellationToken).ConfigureAwait(false);
+            var addresses = Ambient.FindSimulatedAddresses(name.Host)
+                ?? await Dns.GetHostAddressesAsync(name.Host, cancellationToken).ConfigureAwait(false);
             return [.. addresses.Select(a => new HostPort(a.ToString(), name.Port).ToString())];
         }
         catch (SocketException)

@@ -138,8 +138,7 @@ internal sealed class Site(Simulator simulator, RunTrace trace, int founders, in
         return Task.FromResult<IFrameChannel>(client);
     }
 
-    /// <summary>The address has no host name, which the admission of a node would look up outside of the simulation.</summary>
-    private static RaftKvMember MemberOf(string name) => new(name, $"127.0.0.1:{7001 + Array.IndexOf(Names, name)}");
+    private static RaftKvMember MemberOf(string name) => new(name, $"{name}.invalid:7001");
 
     private static ulong ClusterOf(SimulatedNode node) => node.Node.Running.Open.Directory.Identity.Cluster;
 
