@@ -1,3 +1,4 @@
+using RaftKv.Engine.State.Partitions;
 using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Whole;
 using Xunit;
@@ -30,6 +31,7 @@ internal sealed class DisasterRun : IWholeRun
         Trace = new RunTrace(_simulator.Scheduler);
         _findings = new Findings(Trace);
         _site = new Site(_simulator, Trace, founders: _plan.OneIn(5) ? 1 : 3, groups: _plan.Next(2, 4));
+        _site.FoundingLevel = seed % 3 == 1 ? RevisionClock.Level - 1 : null;
         _tenants = [.. Tenants.Select(name => new TenantHistory(name, _simulator.Scheduler, _findings))];
         _procedures = new Procedures(_simulator, Trace, _site, _tenants, _plan);
     }

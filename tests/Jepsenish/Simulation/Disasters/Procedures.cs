@@ -1,6 +1,8 @@
+using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Scheduling;
@@ -96,9 +98,37 @@ internal sealed class Procedures(Simulator simulator, RunTrace trace, Site site,
     private async Task BackUpAsync()
     {
         var (place, began) = ($"s3://bucket/backup{_backups.Count}", Now);
-        await site.AnyNode.BackupAsync(place);
+        if (Ambient.Random.OneIn(2))
+            await site.AnyNode.BackupAsync(place);
+        else
+            began = await WriteChainAsync(site.AnyNode, place);
         _backups.Add(Capture(place, began));
     }
+
+    /// <summary>Writes a full backup and some increments, often during a move. Returns the time before the last cut.</summary>
+    private async Task<long> WriteChainAsync(RaftKvNode node, string place)
+    {
+        var (backups, began) = (node.Parts.Backups, Now);
+        var archive = new ArchiveKeeper(
+            new(place, TimeSpan.FromMinutes(1), TimeSpan.FromDays(1)), backups.Places, node.Name, await backups.OpenAsync(default),
+            NullLogger.Instance);
+        await archive.AddMomentAsync(default);
+        if (Ambient.Random.OneIn(2))
+            await BeginAnyMoveAsync();
+        for (var left = Ambient.Random.Next(1, 5); left > 0; left--)
+        {
+            await SleepAsync(0, 300);
+            began = Now;
+            await archive.AddMomentAsync(default);
+            Assert.Null(archive.State.Problem);
+            trace.Add($"operator: {place} has got an increment");
+        }
+
+        return began;
+    }
+
+    private async Task BeginAnyMoveAsync() =>
+        await site.AnyNode.Tenants.BeginMoveAsync(Ambient.Random.Pick(tenants[1..]).Name, 0, (uint)Ambient.Random.Next(site.Groups) + 1);
 
     /// <summary>Moves the first partition of a tenant to another group, or doubles the partitions of a tenant that has a few.</summary>
     private async Task MoveOrSplitAsync(RaftKvNode node, TenantHistory tenant)
@@ -134,7 +164,7 @@ internal sealed class Procedures(Simulator simulator, RunTrace trace, Site site,
     private async Task RestartAsync()
     {
         // The copies can have a move that is half done.
-        await site.AnyNode.Tenants.BeginMoveAsync(Ambient.Random.Pick(tenants[1..]).Name, 0, (uint)Ambient.Random.Next(site.Groups) + 1);
+        await BeginAnyMoveAsync();
         await SleepAsync(0, 100);
         var nodes = await site.EndAsync(kills: plan.OneIn(2));
         _copies.Add(Capture(nodes.ConvertAll(node => site.Copy(node)), Now));

@@ -27,6 +27,9 @@ internal sealed class Site(Simulator simulator, RunTrace trace, int founders, in
 
     public int Groups => groups;
 
+    /// <summary>An earlier feature level that the next cluster keeps until its nodes start again; null for the current one.</summary>
+    public int? FoundingLevel { get; set; }
+
     public RaftKvNode AnyNode => Ambient.Random.Pick(Nodes).Node;
 
     /// <summary>True if all members run.</summary>
@@ -36,8 +39,10 @@ internal sealed class Site(Simulator simulator, RunTrace trace, int founders, in
     {
         List<SimulatedNode> nodes = [.. Names[..founders].Select(name => Create(name, Names[..founders]))];
         nodes.ForEach(node => (node.Options.Groups, node.Options.RestoreFrom) = (groups, restoreFrom));
+        nodes.ForEach(node => (node.Options.FoundingLevel, node.Options.ManualUpgrade) = (FoundingLevel, FoundingLevel is not null));
         await StartAsync(nodes);
-        nodes.ForEach(node => node.Options.RestoreFrom = null);
+        nodes.ForEach(node => (node.Options.RestoreFrom, node.Options.ManualUpgrade) = (null, false));
+        FoundingLevel = null;
         await Task.WhenAll(nodes.Select(node => node.Node.FirstReady)).WithPatience();
     }
 

@@ -101,25 +101,12 @@ public sealed class LongChainTests
         Assert.Equal(await DigestsOfClusterAsync("t1"), (await RestoreAsync("t1")).Digests);
     }
 
-    /// <summary>A document of 1 MB changes in each minute, and values of the greatest length in each hour.</summary>
     [SkippableFact]
     [Trait(Tier.Name, Tier.Wide.Cli)]
     [Trait(Timing.Name, Timing.Real)]
     public async Task A_day_of_large_values_and_many_tenants_is_read_in_half_the_heap_of_a_small_container()
     {
-        for (var i = 1U; i <= 300; i++)
-            _cuts.AddTenant($"t{i}", i);
-        var (document, longest) = (new byte[1_000_000], new byte[16 << 20]);
-        _random.NextBytes(longest.AsSpan(0, 1 << 20));
-        for (var minute = 0U; minute <= ArchiveKeeper.MaxIncrements; minute++)
-        {
-            _cuts.Put(0, [0], document);
-            _cuts.Put(1 + (minute % 300), [0], RandomBytes(5_000));
-            if (minute % 60 == 0)
-                _cuts.Put(0, [(byte)(1 + (minute % 7))], longest);
-            await AddFileAsync();
-        }
-
+        await AddLargestDayAsync();
         // The node compares the records with the digests of the last file.
         await using var node = await HttpNode.StartAsync(view => view with
         {
@@ -142,6 +129,35 @@ public sealed class LongChainTests
         }
         finally
         {
+            Directory.Delete(home, recursive: true);
+        }
+    }
+
+    /// <summary>The restore compares all keys with the backup. The runtime gives its heap three quarters of a container.</summary>
+    [SkippableFact]
+    [Trait(Tier.Name, Tier.Wide.Cli)]
+    [Trait(Timing.Name, Timing.Real)]
+    public async Task A_node_in_256_MiB_restores_a_day_of_large_values_and_many_tenants_from_a_distant_store()
+    {
+        await AddLargestDayAsync();
+        await using var bucket = await DistantBucket.StartAsync(_objects.Objects, TimeSpan.FromMilliseconds(50));
+        var home = Directory.CreateTempSubdirectory("raftkv-ceiling-").FullName;
+        using var node = BuiltProgram.Start(
+            $"exec \"$0\" serve --id n1 --data {home} --cluster n1=127.0.0.1:{FreePorts.Take()} --resp 127.0.0.1:0 --http 127.0.0.1:0 "
+                + $"--restore-from {DistantBucket.Url}",
+            [.. bucket.Variables, ("DOTNET_GCHeapHardLimit", $"{192 << 20:x}")]);
+        try
+        {
+            using var late = new CancellationTokenSource(3 * Wait.Patience);
+            var log = "";
+            while (!log.Contains("is ready", StringComparison.Ordinal))
+                log += $"{await node.StandardOutput.ReadLineAsync(late.Token) ?? throw new IOException($"the node has ended:\n{log}")}\n";
+            Assert.Contains($"the cluster is restored from {DistantBucket.Url} as of 2026-01-02 00:01:00", log, StringComparison.Ordinal);
+        }
+        finally
+        {
+            node.Kill();
+            await node.WaitForExitAsync();
             Directory.Delete(home, recursive: true);
         }
     }
@@ -171,6 +187,23 @@ public sealed class LongChainTests
         await using var cut = await _cuts.OpenAsync(default);
         var (summary, _) = await new CutWriter(cut, _clock) { Tenants = tenants }.WriteAsync(Stream.Null, HeaderOf(cut), null, default);
         return [.. summary.Tenants.Select(t => t.Digest)];
+    }
+
+    /// <summary>A document of 1 MB changes in each minute, and values of the greatest length in each hour.</summary>
+    private async Task AddLargestDayAsync()
+    {
+        for (var i = 1U; i <= 300; i++)
+            _cuts.AddTenant($"t{i}", i);
+        var (document, longest) = (new byte[1_000_000], new byte[16 << 20]);
+        _random.NextBytes(longest.AsSpan(0, 1 << 20));
+        for (var minute = 0U; minute <= ArchiveKeeper.MaxIncrements; minute++)
+        {
+            _cuts.Put(0, [0], document);
+            _cuts.Put(1 + (minute % 300), [0], RandomBytes(5_000));
+            if (minute % 60 == 0)
+                _cuts.Put(0, [(byte)(1 + (minute % 7))], longest);
+            await AddFileAsync();
+        }
     }
 
     /// <summary>The two partitions of a tenant are far apart in each file.</summary>

@@ -7,6 +7,7 @@ using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Remote;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Watches;
 using RaftKv.Testing;
 using RaftKv.Testing.Machines;
