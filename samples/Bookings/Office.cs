@@ -15,29 +15,16 @@ internal sealed class Office(Tenant tenant)
 
     private static readonly TimeSpan LongestBooking = TimeSpan.FromHours(8), ReminderLead = TimeSpan.FromMinutes(15);
 
-    private readonly RecordSet<Member> _members = tenant.Records(MemberPrefix, BookingsJson.Default.Member);
-    private readonly RecordSet<Booking> _bookings = tenant.Records("booking/", BookingsJson.Default.Booking);
+    private readonly RecordSet<Member> _members = tenant.Records<Member>();
+    private readonly RecordSet<Booking> _bookings = tenant.Records<Booking>();
     private readonly TenantQueue<Booking> _reminders = tenant.Queue(ReminderQueue, BookingsJson.Default.Booking);
-
-    /// <summary>Adds the missing indexes, and continues an interrupted build.</summary>
-    public async Task AddIndexesAsync()
-    {
-        await _members.AddIndexAsync("email", [nameof(Member.Email)], new() { Unique = true, IgnoreCase = true });
-        await _bookings.AddIndexAsync("room", [nameof(Booking.Room), nameof(Booking.End)]);
-        await _bookings.AddIndexAsync("member", [nameof(Booking.Member), nameof(Booking.Start)]);
-    }
 
     /// <exception cref="DuplicateValueException">Another member has the address.</exception>
     public async Task<IResult> PutMemberAsync(string id, Member member)
     {
         if (string.IsNullOrWhiteSpace(member.Name) || !MailAddress.TryCreate(member.Email, out var mail) || mail.Address != member.Email)
             return Invalid("A member needs a name and a valid email.");
-        await tenant.TransactAsync(async tx =>
-        {
-            // Only a ready index refuses every duplicate. The lookup throws if the index is missing or half-built.
-            await _members.In(tx).FindAsync("email", member.Email);
-            await _members.In(tx).PutAsync(id, member);
-        });
+        await _members.PutAsync(id, member with { Name = member.Name.Trim() });
         return Results.NoContent();
     }
 
@@ -50,6 +37,13 @@ internal sealed class Office(Tenant tenant)
         var page = await tenant.View(MemberPrefix, BookingsJson.Default.Member)
             .GetPageAsync(KeyRange.All, new() { Limit = PageSize, Continuation = after });
         return new(page.Items.Select(item => new Item<Member>(item.Key, item.Value.Value)), page.Continuation);
+    }
+
+    /// <summary>Lists the members of a team, without its guests.</summary>
+    public async Task<Page<Member>> ListTeamAsync(string team, string? after)
+    {
+        var page = await _members.GetPageAsync("team", IndexRange.Of(team, Role.Regular), new() { Limit = PageSize, Continuation = after });
+        return new(page.Items.Select(item => new Item<Member>(item.Key, item.Value)), page.Continuation);
     }
 
     /// <summary>Lists the bookings of a member, the latest start first.</summary>

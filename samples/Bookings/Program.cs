@@ -10,6 +10,15 @@ builder.Services.AddProblemDetails().AddExceptionHandler<FailureResponses>().Add
 builder.Configuration["RaftKv:DataDirectory"] ??= "raftkv-data";
 builder.Services.AddRaftKv(builder.Configuration.GetSection("RaftKv"));
 
+// RaftKv builds these indexes for each customer, and runs the rewrite once for each.
+builder.Services.AddRaftKvRecords("member/", BookingsJson.Default.Member, set => set
+    .Index("email", new() { Unique = true, IgnoreCase = true }, member => member.Email)
+    .Index("team", member => member.Teams, member => member.Role)
+    .Rewrite(version: 1, member => member with { Name = member.Name.Trim() }));
+builder.Services.AddRaftKvRecords("booking/", BookingsJson.Default.Booking, set => set
+    .Index("room", booking => booking.Room, booking => booking.End)
+    .Index("member", booking => booking.Member, booking => booking.Start));
+
 // The sample has no sign-in. A real service takes the customer from the authenticated user, and never from the path.
 builder.Services.AddTenantResolver(services => (string?)services.GetRequiredService<IHttpContextAccessor>().HttpContext?.GetRouteValue("customer"));
 builder.Services.AddScoped(services => new Office(services.GetRequiredService<CurrentTenant>().Tenant));
@@ -27,29 +36,16 @@ app.MapPut("/{customer}", async (string customer, TenantDirectory tenants) =>
     }
     catch (TenantExistsException)
     {
-        // An earlier request may have ended before it had added the indexes.
+        // The caller has repeated its request.
     }
 
-    await new Office(tenants.Open(customer)).AddIndexesAsync();
     return Results.NoContent();
 });
 
-// A kill can leave a customer with a missing or half-built index. The next request that needs the index completes it.
-var routes = app.MapGroup("/{customer}").AddEndpointFilter(async (context, next) =>
-{
-    try
-    {
-        return await next(context);
-    }
-    catch (IndexNotReadyException)
-    {
-        await context.HttpContext.RequestServices.GetRequiredService<Office>().AddIndexesAsync();
-        return await next(context);
-    }
-});
-
+var routes = app.MapGroup("/{customer}");
 routes.MapPut("/members/{id}", (string id, Member member, Office office) => office.PutMemberAsync(id, member));
 routes.MapGet("/members", (string? after, Office office) => office.ListMembersAsync(after));
+routes.MapGet("/teams/{team}", (string team, string? after, Office office) => office.ListTeamAsync(team, after));
 routes.MapGet("/emails/{email}", (string email, Office office) => office.FindMemberAsync(email));
 routes.MapGet("/members/{id}/bookings", (string id, string? after, Office office) => office.ListBookingsAsync(id, after));
 routes.MapPut("/bookings/{id}", (string id, Booking booking, Office office) => office.BookAsync(id, booking));

@@ -3,7 +3,14 @@ using System.Text.Json.Serialization;
 
 namespace RaftKv.Samples.Bookings;
 
-internal sealed record Member(string Name, string Email);
+[JsonConverter(typeof(JsonStringEnumConverter<Role>))]
+internal enum Role
+{
+    Guest,
+    Regular,
+}
+
+internal sealed record Member(string Name, string Email, string[]? Teams = null, Role Role = Role.Regular);
 
 internal sealed record Booking(string Room, string Member, DateTimeOffset Start, DateTimeOffset End);
 

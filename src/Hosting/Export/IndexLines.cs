@@ -51,11 +51,14 @@ internal sealed class IndexLines(string prefix)
 
     public void Write(LineWriter lines)
     {
-        foreach (var (set, index) in _sets.SelectMany(s => s.Value.Indexes.Where(i => i.IsReady).Select(i => (s.Key, i))))
+        foreach (var (set, index) in _sets.SelectMany(s => s.Value.Indexes.Where(IsExported).Select(i => (s.Key, i))))
         {
             lines.Begin(LineKind.Index).Text("key", set).Text("name", index.Name).Json.WriteBoolean("unique", index.Unique);
             lines.Json.WriteBoolean("ignoreCase", index.IgnoreCase);
             lines.Value("fields", JsonSerializer.SerializeToUtf8Bytes(index.Fields, IndexJson.Default.IndexFieldArray)).End();
         }
     }
+
+    private static bool IsExported(IndexDefinition index) =>
+        index.IsReady && !index.Name.EndsWith(IndexBuilder.SuccessorSuffix, StringComparison.Ordinal);
 }

@@ -74,7 +74,7 @@ public sealed class RaftKvClient : IDisposable
             Routers = new TenantRouters(Executor, clock) { OnRecord = Executor.OnRecord },
             Remote = new RemoteTenantOperations(Executor, catalogue),
         };
-        Tenants = new TenantDirectory(new TenantParts(catalogue, clients, static () => null, audit: null));
+        Tenants = new TenantDirectory(new TenantParts(catalogue, clients, static () => null, audit: null)) { OwnTenant = options.Tenant };
         Tenant = Tenants.Open(options.Tenant);
     }
 

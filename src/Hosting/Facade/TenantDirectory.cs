@@ -25,6 +25,7 @@ public sealed partial class TenantDirectory
     {
         Parts = parts;
         _operations = parts.Clients.Remote ?? new LocalTenantOperations(parts);
+        Schemas?.ReadQuotas = ReadQuotasAsync;
     }
 
     /// <summary>Creates a directory on an executor without a node.</summary>
@@ -51,14 +52,16 @@ public sealed partial class TenantDirectory
     /// <exception cref="ArgumentException">The name is not allowed.</exception>
     public Tenant Open(string name) => new(Parts.Clients.Open(name));
 
-    /// <summary>Creates a tenant. After the call, every node accepts requests for it.</summary>
+    /// <summary>Creates a tenant with the declared indexes. After the call, every node accepts requests for it.</summary>
     /// <exception cref="ArgumentException">The name is not allowed.</exception>
     /// <exception cref="TenantExistsException">The tenant exists.</exception>
     /// <exception cref="UnavailableException">The tenant is being restored from a backup, or a group has no leader.</exception>
     public async Task<Tenant> CreateAsync(string name, TenantSettings? settings = null, CancellationToken cancellationToken = default)
     {
         await _operations.CreateAsync(name, settings, cancellationToken).ConfigureAwait(false);
-        return Open(name);
+        var tenant = Open(name);
+        await Task.WhenAll((Schemas?.Declared ?? []).Select(set => set.TryApplyAsync(tenant.Client, cancellationToken))).ConfigureAwait(false);
+        return tenant;
     }
 
     /// <summary>Lists the tenants in the order of their names, the default one first.</summary>
@@ -92,8 +95,11 @@ public sealed partial class TenantDirectory
     /// background. Returns false if the tenant does not exist.
     /// </summary>
     /// <exception cref="ArgumentException">The name is not allowed, or is that of the default tenant.</exception>
-    public Task<bool> DropAsync(string name, CancellationToken cancellationToken = default) =>
-        _operations.DropAsync(name, cancellationToken);
+    public Task<bool> DropAsync(string name, CancellationToken cancellationToken = default)
+    {
+        Schemas?.ForgetTenant(name);
+        return _operations.DropAsync(name, cancellationToken);
+    }
 
     /// <summary>
     /// Creates another token that gives access to a tenant over the network, and returns it. The cluster stores its hash

@@ -101,7 +101,7 @@ internal sealed class DirectIndexReader(RecordStore store, IndexQuery query) : I
     {
         try
         {
-            return Query.Resolve(Store.Keys, known.Stored, options);
+            return Query.Resolve(Store, known.Stored, options, null);
         }
         catch (Exception e) when (e is ArgumentException or IndexNotReadyException)
         {

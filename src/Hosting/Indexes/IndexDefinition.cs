@@ -1,74 +1,68 @@
 using System.Buffers;
 using System.Text.Json;
+using System.Text.Json.Serialization;
 
 namespace RaftKv.Hosting.Indexes;
 
-/// <summary>The meaning of a JSON string in an indexed property. Persisted: numbers never change.</summary>
-internal enum FieldKind
-{
-    Text = 0,
-    Number = 1,
-    Date = 2,
-    Duration = 3,
-    Guid = 4,
-
-    /// <summary>The JSON of the type is not known in advance. A string is text.</summary>
-    Other = 5,
-}
-
-/// <summary>An indexed property. Persisted as JSON.</summary>
-/// <param name="Path">Names in JSON, from the record to the property.</param>
-/// <param name="Kind">Meaning of a string.</param>
-/// <param name="AnyCase">True if the serializer reads names in any case.</param>
-/// <param name="Omitted">The value that the serializer leaves out, unless that is null.</param>
-internal sealed record IndexField(string[] Path, FieldKind Kind, bool AnyCase, JsonElement? Omitted)
-{
-    public override string ToString() => string.Join('.', Path);
-
-    /// <summary>Returns the property of a record; an undefined element if it is missing.</summary>
-    public JsonElement ValueIn(JsonElement record)
-    {
-        for (var i = 0; i < Path.Length; i++)
-        {
-            if (record.ValueKind != JsonValueKind.Object)
-                return default;
-            if (!TryGetChild(record, Path[i], out record))
-                return i == Path.Length - 1 ? Omitted.GetValueOrDefault() : default;
-        }
-
-        return record;
-    }
-
-    private bool TryGetChild(JsonElement parent, string name, out JsonElement child)
-    {
-        if (!AnyCase)
-            return parent.TryGetProperty(name, out child);
-        child = default;
-        // The last match counts, as in the serializer.
-        foreach (var property in parent.EnumerateObject())
-        {
-            if (property.Name.Equals(name, StringComparison.OrdinalIgnoreCase))
-                child = property.Value;
-        }
-
-        return child.ValueKind != JsonValueKind.Undefined;
-    }
-}
-
-/// <summary>The rule that gives each record its entry, without the application's types. Persisted as JSON.</summary>
+/// <summary>The rule that gives each record its entries, without the application's types. Persisted as JSON.</summary>
 internal sealed record IndexDefinition(uint Id, string Name, IndexField[] Fields, bool Unique, bool IgnoreCase, bool IsReady)
 {
-    /// <summary>True if the application has asked for the same index. Later options of its serializer do not change a stored index.</summary>
-    public bool Matches(IndexDefinition other) => Unique == other.Unique && IgnoreCase == other.IgnoreCase && Fields.Length == other.Fields.Length
-        && Fields.Zip(other.Fields).All(pair => pair.First.Kind == pair.Second.Kind && pair.First.Path.SequenceEqual(pair.Second.Path)
-            && (pair.First.Omitted is not null || pair.Second.Omitted is null));
+    /// <summary>The comparisons of the records with types. Null if version 0.5 has stored the definition, which drops this member.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IndexCheck[]? Checks { get; init; }
 
-    /// <summary>Writes the values of a record. Returns true if no other record may have them.</summary>
-    public bool WriteValues(IBufferWriter<byte> into, JsonElement record)
+    /// <summary>Position of the field that is a list; -1 if there is none.</summary>
+    [JsonIgnore]
+    public int ListField => Array.FindIndex(Fields, static each => each.IsList);
+
+    /// <summary>Returns the definition that an application asks for.</summary>
+    /// <exception cref="ArgumentException">The name or the properties are not allowed.</exception>
+    public static IndexDefinition Create(string name, IndexField[] properties, IndexOptions options)
+    {
+        ArgumentNullException.ThrowIfNull(name);
+        if (name.Length is 0 or > IndexBuilder.MaxNameLength || !StrictText.IsValid(name))
+            throw new ArgumentException($"The name of an index has 1 to {IndexBuilder.MaxNameLength} valid characters.", nameof(name));
+        if (properties.Length is 0 or > IndexBuilder.MaxFields)
+            throw new ArgumentException($"An index has 1 to {IndexBuilder.MaxFields} properties.", nameof(properties));
+        var index = new IndexDefinition(0, name, properties, options.Unique, options.IgnoreCase, IsReady: false);
+        return index.CountLists() <= 1 ? index : throw new ArgumentException("An index can have only one list.", nameof(properties));
+    }
+
+    public int CountLists() => Fields.Sum(field => field.Path.Count(name => name is null));
+
+    /// <summary>True if the application has asked for this index. Its type can have other defaults or converters by now.</summary>
+    public bool Matches(IndexDefinition wanted)
+    {
+        var matches = Unique == wanted.Unique && IgnoreCase == wanted.IgnoreCase && Fields.Length == wanted.Fields.Length;
+        for (var i = 0; matches && i < Fields.Length; i++)
+        {
+            var (own, other) = (Fields[i], wanted.Fields[i]);
+            matches = own.Path.AsSpan().SequenceEqual(other.Path) && (own.Kind == other.Kind
+                || (own.Kind, other.Kind) is (FieldKind.Number, FieldKind.Other) or (FieldKind.Other, FieldKind.Number));
+        }
+
+        return matches;
+    }
+
+    /// <summary>
+    /// True if the rules of a matching definition may replace these without an order. They must add knowledge, or no type may rely on these.
+    /// Otherwise two versions of an application would take the index from each other.
+    /// </summary>
+    public bool CanYieldTo(IndexDefinition wanted)
+    {
+        var isUnused = Checks?.Any(check => check.State == CheckState.Passed) != true;
+        return Fields.Zip(wanted.Fields, (own, other) => (own.Omitted is null && other.Omitted is not null) || (!own.AnyCase && other.AnyCase)
+            || (own.Kind, other.Kind) is (FieldKind.Number, FieldKind.Other)
+            || (isUnused && (own.Kind, own.AnyCase, own.Omitted?.GetRawText()) != (other.Kind, other.AnyCase, other.Omitted?.GetRawText())))
+            .Contains(true);
+    }
+
+    /// <summary>Writes the values of a record, with one element for its list. Returns true if no other record may have them.</summary>
+    public bool WriteValues(IBufferWriter<byte> into, JsonElement record, JsonElement element)
     {
         var isUnique = Unique;
         foreach (var field in Fields)
-            isUnique &= OrderedValues.Write(into, field.ValueIn(record), field.Kind, IgnoreCase) != ValueTag.Null;
+            isUnique &= OrderedValues.Write(into, field.IsList ? element : field.ValueIn(record), field.Kind, IgnoreCase) != ValueTag.Null;
         return isUnique;
     }
 

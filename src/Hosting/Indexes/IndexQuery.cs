@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using RaftKv.Engine.Buffers;
+using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Hosting.Indexes;
 
@@ -19,11 +20,9 @@ internal readonly record struct IndexQuery(string Name, IndexRange Range, JsonTy
     /// <summary>Translates the values by the stored definition.</summary>
     /// <exception cref="IndexNotReadyException">The index is missing or half-built.</exception>
     /// <exception cref="ArgumentException">The values or the continuation do not fit the index.</exception>
-    public EntryRange Resolve(RecordKeys keys, StoredIndexes stored, ScanOptions options)
+    public EntryRange Resolve(RecordStore store, StoredIndexes stored, ScanOptions options, TenantTransaction? transaction)
     {
-        var index = stored.Find(Name) ?? throw new IndexNotReadyException(keys.Prefix, Name, "does not exist: call AddIndexAsync");
-        if (!index.IsReady)
-            throw new IndexNotReadyException(keys.Prefix, Name, "is not built yet: AddIndexAsync continues the build");
+        var (keys, index) = (store.Keys, store.Require(stored, Name, transaction));
         var values = Range.Values ?? [];
         if (values.Length + (Range.HasBound ? 1 : 0) > index.Fields.Length)
             throw new ArgumentException($"The range limits more properties than the {index.Fields.Length} of the index {Name}.");

@@ -9,7 +9,7 @@ internal static class IndexRepair
     {
         var steps = new IndexSteps(store, cancellationToken);
         var stored = (await store.ReadIndexesAsync(default, cancellationToken).ConfigureAwait(false)).Stored;
-        var (stale, missing, duplicates) = (0L, 0L, new List<IndexDuplicate>());
+        var (stale, missing, mismatched, duplicates) = (0L, 0L, 0L, new List<IndexDuplicate>());
         // The removals come first, because they make room in the tenant's quota.
         if (repair)
             await store.RemoveDroppedAsync(steps, stored).ConfigureAwait(false);
@@ -21,13 +21,16 @@ internal static class IndexRepair
 
         var records = await steps.WalkAsync(
             store.Keys.Records,
-            (tx, step) => store.CheckRecordsAsync(tx, step.Keys, Array.FindAll(step.Stored.Indexes, index => index.IsReady), repair),
+            async (tx, step) => (
+                Entries: await store.CheckRecordsAsync(tx, step.Keys, Array.FindAll(step.Stored.Indexes, index => index.IsReady), repair)
+                    .ConfigureAwait(false),
+                Mismatched: await store.CountMismatchesAsync(tx, step, revokes: repair).ConfigureAwait(false)),
             found =>
             {
-                missing += found.Missing;
-                duplicates.AddRange(found.Duplicates.Take(IndexDuplicate.MaxListed - duplicates.Count));
+                (missing, mismatched) = (missing + found.Entries.Missing, mismatched + found.Mismatched);
+                duplicates.AddRange(found.Entries.Duplicates.Take(IndexDuplicate.MaxListed - duplicates.Count));
             }).ConfigureAwait(false);
-        return new IndexReport { Records = records, MissingEntries = missing, StaleEntries = stale, Duplicates = duplicates };
+        return new() { Records = records, MissingEntries = missing, StaleEntries = stale, MismatchedRecords = mismatched, Duplicates = duplicates };
     }
 
     /// <summary>Finds the entries that some records lack, and writes them if <paramref name="repair"/> is set.</summary>
@@ -91,7 +94,8 @@ internal static class IndexRepair
         var entries = step.Keys.Zip(await transaction.GetPlainAsync(step.Keys).ConfigureAwait(false))
             .Where(pair => pair.Second is not null).Select(pair => new KeyEntry(pair.First, pair.Second!.Value)).ToList();
         var records = await transaction.GetPlainAsync([.. entries.Select(entry => store.Keys.OwnerOf(entry.Entry))]).ConfigureAwait(false);
-        var stale = entries.Where((entry, i) => !store.Keys.IsHit(index, entry, records[i])).ToList();
+        var stale = entries.Where((entry, i) =>
+            !(index.IgnoreCase ? store.Keys.HasValuesOf(index, entry, records[i]) : store.Keys.IsHit(index, entry, records[i]))).ToList();
         if (repair)
             stale.ForEach(entry => transaction.Delete(entry.Key));
         return stale.Count(entry => entry.Entry.ExpiresAt is null);

@@ -9,11 +9,35 @@ namespace RaftKv.Hosting.Indexes;
 /// </summary>
 internal sealed class IndexSteps(RecordStore store, CancellationToken cancellationToken)
 {
-    private const int FirstSize = 16, MaxSize = 512, MaxFailures = 12;
+    private const int FirstSize = 16, MaxSize = 512, MaxFailures = 12, MaxPageBytes = 4 << 20;
 
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(50), LongestPause = TimeSpan.FromSeconds(1);
 
     private int _size = FirstSize;
+
+    /// <summary>True if a step also visits the keys that were written since its scan. Such steps are shorter, as they delay writers.</summary>
+    public bool VisitsChangedKeys { get; init; }
+
+    /// <summary>Returns the message of a step's failure for the whole work, whose earlier steps have taken effect.</summary>
+    public static string Reword(Exception failure, string consequence) =>
+        $"{failure.Message.Replace(" Nothing was changed.", "", StringComparison.Ordinal)} {consequence}";
+
+    /// <summary>Lists all records outside a transaction.</summary>
+    public async IAsyncEnumerable<KeyEntry> ReadRecordsAsync()
+    {
+        string? continuation = null;
+        do
+        {
+            var page = await RetryAsync(() => KeyScans.ReadPageAsync(
+                store.Client.Scan(store.Keys.Records, new() { Limit = MaxSize + 1, Continuation = continuation }, cancellationToken),
+                MaxSize,
+                MaxPageBytes).AsTask()).ConfigureAwait(false);
+            foreach (var record in page.Items.Where(item => item.Entry.Kind == KeyKind.Value))
+                yield return record;
+            continuation = page.Continuation;
+        }
+        while (continuation is not null);
+    }
 
     /// <summary>Repeats a step until it succeeds. The step must be safe to repeat after it has taken effect.</summary>
     public async Task<T> RetryAsync<T>(Func<Task<T>> step)
@@ -26,15 +50,17 @@ internal sealed class IndexSteps(RecordStore store, CancellationToken cancellati
                 await client.Clock.DelayAsync(wait, cancellationToken).ConfigureAwait(false);
             try
             {
-                var result = await step().ConfigureAwait(false);
-                _size = Math.Min(_size + (_size / 4) + 1, MaxSize);
-                return result;
+                return await step().ConfigureAwait(false);
             }
             catch (RaftKvException e) when (
                 failures < MaxFailures && (e.IsOutage() || Obstacles.Of(e) == Obstacle.Throttled || (e is LimitExceededException && _size > 1)))
             {
                 _size = Math.Max(_size / 2, 1);
                 await client.Clock.DelayAsync(pauses.Next(), cancellationToken).ConfigureAwait(false);
+            }
+            catch (UnavailableException e) when (e.GetType() == typeof(UnavailableException))
+            {
+                throw new UnavailableException(e.Cause, Reword(e, "The earlier steps stay. Repeat the call."));
             }
         }
     }
@@ -57,7 +83,8 @@ internal sealed class IndexSteps(RecordStore store, CancellationToken cancellati
     public async Task<(IndexStep Step, T Result)> VisitAsync<T>(
         KeyRange range, string? continuation, Func<TenantTransaction, IndexStep, Task<T>> visit)
     {
-        while (true)
+        var began = store.Client.Clock.GetTimestamp();
+        for (var rounds = 1; ; rounds++)
         {
             var known = await store.ReadIndexesAsync(default, cancellationToken).ConfigureAwait(false);
             var options = new ScanOptions { KeysOnly = true, Limit = _size, Continuation = continuation };
@@ -66,7 +93,7 @@ internal sealed class IndexSteps(RecordStore store, CancellationToken cancellati
             var (count, attempts) = (keys.Length, 0);
             var visited = await store.Client.TransactAsync<(IndexStep, T)?>(async transaction =>
             {
-                if (attempts++ > 0)
+                if (attempts++ > 0 && !VisitsChangedKeys)
                     keys = await KeepUnchangedAsync(keys).ConfigureAwait(false);
                 // A restore changes the revisions of all keys, also that of the definitions.
                 if (!known.IsSame((await store.ReadIndexesAsync(transaction).ConfigureAwait(false)).Entry))
@@ -75,7 +102,13 @@ internal sealed class IndexSteps(RecordStore store, CancellationToken cancellati
                 return (step, await visit(transaction, step).ConfigureAwait(false));
             }, default, cancellationToken).ConfigureAwait(false);
             if (visited is { } done)
+            {
+                _size = Math.Min(_size + (_size / 4) + 1, VisitsChangedKeys ? MaxSize / 4 : MaxSize);
                 return done;
+            }
+
+            if (store.Client.Clock.GetElapsedTime(began) is var time && time > store.Client.Timeout)
+                throw new TransactionConflictException(store.Keys.Definitions, rounds, time);
         }
     }
 

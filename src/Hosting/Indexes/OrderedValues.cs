@@ -48,8 +48,7 @@ internal static class OrderedValues
     };
 
     /// <summary>Returns the bytes by which a text is compared.</summary>
-    public static byte[] Fold(string text, bool ignoreCase) =>
-        Encoding.UTF8.GetBytes(ignoreCase ? text.ToUpperInvariant().ToLowerInvariant() : text);
+    public static byte[] Fold(string text, bool ignoreCase) => Encoding.UTF8.GetBytes(ignoreCase ? CaseFolding.Fold(text) : text);
 
     private static ValueTag? TryWriteAs(IBufferWriter<byte> into, JsonElement value, FieldKind kind) => kind switch
     {

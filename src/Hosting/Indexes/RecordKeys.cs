@@ -11,7 +11,22 @@ namespace RaftKv.Hosting.Indexes;
 /// <param name="Index">The index.</param>
 /// <param name="Key">Key of the entry.</param>
 /// <param name="IsUnique">True if all records with these values get this key. Otherwise it ends with the key of the record.</param>
-internal readonly record struct EntryKey(IndexDefinition Index, byte[] Key, bool IsUnique);
+/// <param name="Element">Position of the value in the record's list; 0 in an index without a list.</param>
+internal readonly record struct EntryKey(IndexDefinition Index, byte[] Key, bool IsUnique, int Element = 0)
+{
+    public bool IsAmong(EntryKey[] entries) => Contains(entries, Key);
+
+    public static bool Contains(EntryKey[] entries, ReadOnlySpan<byte> key)
+    {
+        foreach (var entry in entries)
+        {
+            if (key.SequenceEqual(entry.Key))
+                return true;
+        }
+
+        return false;
+    }
+}
 
 /// <summary>The keys of a record set, and the values of its entries. See docs/inside/indexes.md.</summary>
 internal sealed class RecordKeys
@@ -69,6 +84,11 @@ internal sealed class RecordKeys
     /// <summary>Returns the key of an index's <see cref="BuildState"/>. The keys of its entries begin with it.</summary>
     public byte[] HeadOf(uint id) => [.. "~index/"u8, .. PrefixBytes, 0, (byte)(id >> 24), (byte)(id >> 16), (byte)(id >> 8), (byte)id];
 
+    /// <summary>Returns the key of a <see cref="RewriteState"/>. No index has the id 0.</summary>
+    public byte[] RewriteOf(int version) => [.. HeadOf(0), (byte)(version >> 24), (byte)(version >> 16), (byte)(version >> 8), (byte)version];
+
+    public int LengthOfEntryValue(ReadOnlyMemory<byte> recordKey) => HashBytes + recordKey.Length - PrefixBytes.Length;
+
     public KeyRange EntriesOf(uint id) => KeyRange.Prefix(HeadOf(id)).After(HeadOf(id), isReverse: false);
 
     /// <summary>Returns the key of the record that an entry names.</summary>
@@ -86,39 +106,60 @@ internal sealed class RecordKeys
         return value;
     }
 
-    /// <summary>Returns one key for each index. A missing record, and a value that is no JSON object, have none.</summary>
+    /// <summary>Returns one key for each index, or for each distinct element of its list. A value that is no JSON object has none.</summary>
     public EntryKey[] EntryKeys(ReadOnlySpan<IndexDefinition> indexes, ReadOnlyMemory<byte> recordKey, ReadOnlyMemory<byte>? record)
     {
         using var json = record is { } bytes && !indexes.IsEmpty ? TryParse(bytes) : null;
         if (json?.RootElement is not { ValueKind: JsonValueKind.Object } root)
             return [];
         var keys = new EntryKey[indexes.Length];
+        var count = 0;
         using var key = new PooledBuffer();
         try
         {
-            for (var i = 0; i < keys.Length; i++)
+            foreach (var index in indexes)
             {
-                key.Clear();
-                key.Write(HeadOf(indexes[i].Id));
-                var isUnique = indexes[i].WriteValues(key, root);
-                if (!isUnique)
-                    key.Write(recordKey.Span[PrefixBytes.Length..]);
-                keys[i] = new EntryKey(indexes[i], key.Span.ToArray(), isUnique);
+                if (index.ListField is not (>= 0 and var list))
+                {
+                    keys[count++] = KeyOf(index, default, 0);
+                    continue;
+                }
+
+                var (elements, seen) = (index.Fields[list].ValuesIn(root), new HashSet<byte[]>(BytesComparer.Instance));
+                Array.Resize(ref keys, keys.Length + elements.Length);
+                for (var i = 0; i < elements.Length; i++)
+                {
+                    if (KeyOf(index, elements[i], i) is var entry && seen.Add(entry.Key))
+                        keys[count++] = entry;
+                }
             }
 
-            return keys;
+            return count == keys.Length ? keys : keys[..count];
         }
         catch (InvalidOperationException)
         {
             // The parser finds invalid Unicode only when a string is read.
             return [];
         }
+
+        EntryKey KeyOf(IndexDefinition index, JsonElement element, int position)
+        {
+            key.Clear();
+            key.Write(HeadOf(index.Id));
+            var isUnique = index.WriteValues(key, root, element);
+            if (!isUnique)
+                key.Write(recordKey.Span[PrefixBytes.Length..]);
+            return new(index, key.Span.ToArray(), isUnique, position);
+        }
     }
 
     /// <summary>True if the record that an entry names has the values of the entry.</summary>
-    public bool IsHit(IndexDefinition index, KeyEntry entry, Entry? record) => record is { } found
-        && (IsWrittenFor(entry, found)
-            || (EntryKeys([index], OwnerOf(entry.Entry), found.Value) is [var right] && entry.Key.Span.SequenceEqual(right.Key)));
+    public bool IsHit(IndexDefinition index, KeyEntry entry, Entry? record) =>
+        record is { } found && (IsWrittenFor(entry, found) || HasValuesOf(index, entry, found));
+
+    /// <summary>Like <see cref="IsHit"/>, but does not trust the hash: its writer may have folded the case of a letter differently.</summary>
+    public bool HasValuesOf(IndexDefinition index, KeyEntry entry, Entry? record) =>
+        EntryKey.Contains(EntryKeys([index], OwnerOf(entry.Entry), record?.Value), entry.Key.Span);
 
     private static ulong HashOf(ReadOnlySpan<byte> entryKey, ReadOnlySpan<byte> record) =>
         XxHash3.HashToUInt64(record, unchecked((long)XxHash3.HashToUInt64(entryKey)));

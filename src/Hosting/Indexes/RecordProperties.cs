@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json;
-using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
 
 namespace RaftKv.Hosting.Indexes;
@@ -23,24 +22,24 @@ internal static class RecordProperties
 
     private static readonly ConditionalWeakTable<JsonPropertyInfo, JsonTypeInfo> Types = [];
 
-    /// <summary>Returns the field for a path of names in C# or in JSON.</summary>
-    /// <exception cref="ArgumentException">The property does not exist, or cannot be indexed.</exception>
-    public static IndexField FieldOf(JsonTypeInfo record, string path)
-    {
-        ArgumentException.ThrowIfNullOrEmpty(path);
-        var (type, steps) = (record, new List<JsonPropertyInfo>());
-        foreach (var name in FindByJsonName(record, path) is null ? path.Split('.') : [path])
-        {
-            steps.Add(FindByName(type, name) ?? throw new ArgumentException($"The JSON of {type.Type.Name} has no property {name}. "
-                + $"It has: {string.Join(", ", type.Properties.Where(IsStored).Select(property => property.Name))}."));
-            type = TypeOf(steps[^1]);
-        }
+    public static FieldKind KindOf(JsonTypeInfo type) => KnownTypes.TryGetValue(Plain(type.Type), out var known) ? known.Kind : FieldKind.Other;
 
-        if (type.Kind != JsonTypeInfoKind.None)
-            throw new ArgumentException($"The property {path} is a list or an object. An index needs single values.");
-        var kind = KnownTypes.TryGetValue(Plain(type.Type), out var known) ? known.Kind : FieldKind.Other;
-        return new([.. steps.Select(step => step.Name)], kind, record.Options.PropertyNameCaseInsensitive, OmittedValueOf(steps[^1]));
+    /// <summary>Returns the default of an enum or a known struct; otherwise null.</summary>
+    public static object? ZeroOf(Type type) =>
+        type.IsEnum ? Enum.ToObject(type, 0) : type.IsValueType && KnownTypes.TryGetValue(type, out var known) ? known.Default : null;
+
+    /// <summary>Returns the type of a property, of a dictionary's value, or for null of a list's elements; null if there is none.</summary>
+    public static JsonTypeInfo? ChildOf(JsonTypeInfo type, string? jsonName)
+    {
+        if (jsonName is null ? type.Kind == JsonTypeInfoKind.Enumerable : type.KeyType == typeof(string))
+            return type.Options.GetTypeInfo(type.Options.GetTypeInfo(Plain(type.Type)).ElementType!);
+        return (FindByJsonName(type, jsonName) ?? FindInDerived(type, jsonName)) is { } property ? TypeOf(property) : null;
     }
+
+    /// <summary>Returns a type and its declared derived types.</summary>
+    public static IEnumerable<JsonTypeInfo> FamilyOf(JsonTypeInfo type) => (type.PolymorphismOptions?.DerivedTypes ?? [])
+        .Select(derived => type.Options.GetTypeInfo(derived.DerivedType))
+        .Prepend(Plain(type.Type) == type.Type ? type : type.Options.GetTypeInfo(Plain(type.Type)));
 
     /// <summary>Returns a value as a record would store it; null if its type does not fit.</summary>
     /// <param name="record">Type of the records; null for the console, whose values are text.</param>
@@ -51,7 +50,7 @@ internal static class RecordProperties
     {
         var type = record;
         foreach (var name in field.Path)
-            type = type is not null && FindByJsonName(type, name) is { } property ? TypeOf(property) : null;
+            type = type is null ? null : ChildOf(type, name);
         isExact = type is not null && Plain(type.Type).IsInstanceOfType(value) && IsFinite(value);
         if (isExact)
             return JsonSerializer.SerializeToElement(value, type!);
@@ -79,14 +78,14 @@ internal static class RecordProperties
     private static bool IsFinite(object value) =>
         value is not (double.PositiveInfinity or double.NegativeInfinity or float.PositiveInfinity or float.NegativeInfinity);
 
-    private static bool HasConverter(JsonTypeInfo type) =>
+    public static bool HasConverter(JsonTypeInfo type) =>
         type.Options.Converters.Any(converter => converter.CanConvert(type.Type) || converter.CanConvert(Plain(type.Type)));
 
-    private static Type Plain(Type type) => Nullable.GetUnderlyingType(type) ?? type;
+    public static Type Plain(Type type) => Nullable.GetUnderlyingType(type) ?? type;
 
-    private static bool IsStored(JsonPropertyInfo property) => property is { Get: not null, IsExtensionData: false };
+    public static bool IsStored(JsonPropertyInfo property) => property is { Get: not null, IsExtensionData: false };
 
-    private static JsonPropertyInfo? FindByJsonName(JsonTypeInfo type, string name)
+    public static JsonPropertyInfo? FindByJsonName(JsonTypeInfo type, string? name)
     {
         if (type.Kind != JsonTypeInfoKind.Object)
             return null;
@@ -100,12 +99,7 @@ internal static class RecordProperties
         return null;
     }
 
-    private static JsonPropertyInfo? FindByName(JsonTypeInfo type, string name) => FindByJsonName(type, name)
-        ?? FindByJsonName(type, type.Options.PropertyNamingPolicy?.ConvertName(name) ?? name)
-        ?? type.Properties.FirstOrDefault(
-            property => IsStored(property) && (property.AttributeProvider as System.Reflection.MemberInfo)?.Name == name);
-
-    private static JsonTypeInfo TypeOf(JsonPropertyInfo property) => Types.GetOrAdd(property, static p =>
+    public static JsonTypeInfo TypeOf(JsonPropertyInfo property) => Types.GetOrAdd(property, static p =>
     {
         if (p.CustomConverter is not { } converter)
             return p.Options.GetTypeInfo(p.PropertyType);
@@ -114,13 +108,6 @@ internal static class RecordProperties
         return options.GetTypeInfo(p.PropertyType);
     });
 
-    private static JsonElement? OmittedValueOf(JsonPropertyInfo property)
-    {
-        var type = property.PropertyType;
-        var canOmit = property.ShouldSerialize is not null || property.Options.DefaultIgnoreCondition == JsonIgnoreCondition.WhenWritingDefault;
-        if (!canOmit || !type.IsValueType || Plain(type) != type)
-            return null;
-        var zero = type.IsEnum ? Enum.ToObject(type, 0) : KnownTypes.TryGetValue(type, out var known) ? known.Default : null;
-        return zero is null ? null : JsonSerializer.SerializeToElement(zero, TypeOf(property));
-    }
+    private static JsonPropertyInfo? FindInDerived(JsonTypeInfo type, string? name) =>
+        FamilyOf(type).Select(derived => FindByJsonName(derived, name)).FirstOrDefault(property => property is not null);
 }

@@ -1,3 +1,5 @@
+using RaftKv.Hosting.Keys;
+
 namespace RaftKv.Hosting.Indexes;
 
 public sealed partial class RecordSet<T>

@@ -1,5 +1,4 @@
 using System.Text.Json.Serialization.Metadata;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Hosting.Indexes;
@@ -21,11 +20,27 @@ public sealed partial class RecordSet<T>
     /// <summary>Writes a record and its entries.</summary>
     /// <returns>False if <see cref="WriteOptions.Condition"/> does not hold. Nothing was changed then.</returns>
     /// <exception cref="DuplicateValueException">Another record has the same values in a unique index.</exception>
+    /// <exception cref="IndexNotReadyException">A declared unique index has not become ready within the timeout.</exception>
+    /// <exception cref="InvalidOperationException">An index would not find the record by the value that it reads as.</exception>
     public ValueTask<bool> PutAsync(string key, T value, WriteOptions options = default, CancellationToken cancellationToken = default)
     {
         var (whole, bytes, inner) = (_store.Keys.RecordKey(key), _type.Serialize(value), options with { Timeout = null, Lock = default });
         _store.CheckPut(whole, bytes, inner);
         return WriteAsync(whole, bytes, inner, new RequestOptions { Timeout = options.Timeout, Lock = options.Lock }, cancellationToken);
+    }
+
+    /// <summary>Writes a record only if it has a revision, such as that of an ETag. The revision 0 requires that it does not exist.</summary>
+    /// <returns>False if the record has changed. Nothing was written then.</returns>
+    /// <exception cref="DuplicateValueException">Another record has the same values in a unique index.</exception>
+    public ValueTask<bool> CompareAndSetAsync(
+        string key, ulong expectedRevision, T value, WriteOptions options = default, CancellationToken cancellationToken = default)
+    {
+        var (whole, bytes, inner) = (_store.Keys.RecordKey(key), _type.Serialize(value), options with { Timeout = null, Lock = default });
+        _store.CheckPut(whole, bytes, inner);
+        return new(_store.Client.TransactAsync(
+            transaction => _store.WriteIfAsync(transaction, whole, expectedRevision, bytes, inner).AsTask(),
+            new RequestOptions { Timeout = options.Timeout, Lock = options.Lock },
+            cancellationToken));
     }
 
     /// <summary>Removes a record and its entries.</summary>
@@ -45,31 +60,62 @@ public sealed partial class RecordSet<T>
 
     /// <summary>Stores the definition of an index unless it exists, and builds the index until it is ready. Writes continue meanwhile.</summary>
     /// <param name="name">Name of the index, 1 to 100 characters. A set has up to 64 indexes.</param>
-    /// <param name="properties">1 to 16 properties, by their names in C# or in JSON. Dots lead into nested objects.</param>
+    /// <param name="properties">1 to 16 properties, by their names in C# or in JSON. Dots lead into nested objects, and
+    /// <c>[]</c> to the elements of a list, as in <c>Tags[]</c> or <c>Lines[].Sku</c>.</param>
     /// <param name="options">Options of the index.</param>
     /// <param name="cancellationToken">Interrupts the build. The next call on any instance continues it.</param>
     /// <exception cref="ArgumentException">A property does not exist, or is a list or an object.</exception>
     /// <exception cref="InvalidOperationException">The name has another definition.</exception>
     /// <exception cref="DuplicateValueException">The index is unique, but the records are not. The index stays half-built.</exception>
-    /// <exception cref="IndexNotReadyException">The index was dropped during its build.</exception>
+    /// <exception cref="IndexNotReadyException">The index was dropped during its build, or would miss records in an older form.</exception>
+    /// <exception cref="QuotaExceededException">The index does not fit into the tenant. It was not added.</exception>
     public Task AddIndexAsync(
         string name, IReadOnlyList<string> properties, IndexOptions options = default, CancellationToken cancellationToken = default)
     {
-        ArgumentNullException.ThrowIfNull(name);
         ArgumentNullException.ThrowIfNull(properties);
-        if (name.Length is 0 or > IndexBuilder.MaxNameLength || !StrictText.IsValid(name))
-            throw new ArgumentException($"The name of an index has 1 to {IndexBuilder.MaxNameLength} valid characters.", nameof(name));
-        if (properties.Count is 0 or > IndexBuilder.MaxFields)
-            throw new ArgumentException($"An index has 1 to {IndexBuilder.MaxFields} properties.", nameof(properties));
-        var index = new IndexDefinition(0, name, [.. properties.Select(_type.FieldOf)], options.Unique, options.IgnoreCase, IsReady: false);
-        return new IndexBuilder(_store.Pin(), cancellationToken).AddAsync(index, options.Progress);
+        return AddAsync(IndexDefinition.Create(name, [.. properties.Select(_type.FieldOf)], options));
+
+        async Task AddAsync(IndexDefinition wanted)
+        {
+            var index = await new IndexBuilder(_store.Pin(), cancellationToken).AddAsync(wanted, options.Progress).ConfigureAwait(false);
+            if (index.Unique)
+                _store.Schemas.SetAdded(_store, name, new(wanted with { Id = index.Id }, _store.Shape!));
+        }
+    }
+
+    /// <summary>Builds an index again: as it is declared, or else with the present defaults and converters of the type.</summary>
+    /// <remarks>The old index works until the new one replaces it, so the tenant needs room for both. See <see cref="AddIndexAsync"/>.</remarks>
+    /// <exception cref="IndexNotReadyException">The index does not exist, or records need a <see cref="RewriteAsync"/>.</exception>
+    public Task RebuildIndexAsync(string name, IProgress<IndexDescription>? progress = null, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(name);
+        return new IndexBuilder(_store.Pin(), cancellationToken).RebuildAsync(name, progress);
+    }
+
+    /// <summary>Converts each record once, and keeps its indexes and its expiry. Reads and writes continue meanwhile.</summary>
+    /// <param name="version">A positive number for this conversion. The tenant stores its position, so a later call with the same version
+    /// continues on any instance, or returns at once if the rewrite is complete.</param>
+    /// <param name="convert">Returns the new record. It also gets records that were written meanwhile, and must have no side effects.
+    /// <c>record => record</c> stores all records as the type writes them today.</param>
+    /// <param name="progress">Gets the state after each step.</param>
+    /// <param name="cancellationToken">Interrupts the rewrite.</param>
+    /// <exception cref="DuplicateValueException">A converted record would be a duplicate. The earlier steps stay.</exception>
+    /// <exception cref="System.Text.Json.JsonException">The type cannot read the record that the message names.</exception>
+    public Task<RewriteReport> RewriteAsync(
+        int version, Func<T, T> convert, IProgress<RewriteReport>? progress = null, CancellationToken cancellationToken = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(version);
+        ArgumentNullException.ThrowIfNull(convert);
+        return new RecordRewriter(_store.Pin(), cancellationToken).RewriteAsync(version, _type.ConversionOf(convert), progress);
     }
 
     /// <summary>Ends an index at once, and then deletes its entries. After an interruption, another call deletes the rest.</summary>
+    /// <remarks>An instance that declares the index builds it again.</remarks>
     /// <returns>True if the index existed.</returns>
     public Task<bool> DropIndexAsync(string name, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(name);
+        _store.Schemas.SetAdded(_store, name, null);
         return new IndexBuilder(_store.Pin(), cancellationToken).DropAsync(name);
     }
 

@@ -14,7 +14,7 @@ internal sealed record KnownIndexes(Entry? Entry, StoredIndexes Stored)
         Entry?.Revision == other?.Revision && Entry.GetValueOrDefault().Value.Span.SequenceEqual(other.GetValueOrDefault().Value.Span);
 }
 
-/// <summary>A record set without its type: the tenant, the keys, and the cached definitions. Thread-safe.</summary>
+/// <summary>A record set as bytes: the tenant, the keys, and the cached definitions. Thread-safe.</summary>
 /// <remarks>Invariant: each read and write checks the cached definitions against the stored ones (<c>IndexBuildTests</c>).</remarks>
 internal sealed class RecordStore(TenantClient client, string prefix, bool sharesCache = true)
 {
@@ -29,10 +29,28 @@ internal sealed class RecordStore(TenantClient client, string prefix, bool share
 
     public RecordKeys Keys { get; } = new(prefix);
 
+    /// <summary>The type through which the caller reads and writes; null for an import and the console.</summary>
+    public RecordShape? Shape { get; init; }
+
+    public RecordSchemas Schemas => field ??= RecordSchemas.Of(client.Context);
+
+    public DeclaredSet? Declared => Schemas.FindDeclared(this);
+
     public KnownIndexes? Cached => _cache.TryGetValue(Keys.Prefix, out var known) ? known : null;
 
     /// <summary>Returns a store that stays with the tenant which answers first.</summary>
-    public RecordStore Pin() => new(client.Pin(), Keys.Prefix, sharesCache);
+    public RecordStore Pin() => new(client.Pin(), Keys.Prefix, sharesCache) { Shape = Shape };
+
+    public async Task<bool> IsEmptyAsync(CancellationToken cancellationToken) =>
+        (await client.GetPageAsync(Keys.Records, new() { Limit = 1, KeysOnly = true }, cancellationToken).ConfigureAwait(false)).Items.Count == 0;
+
+    /// <summary>Runs a transaction that changes the definitions.</summary>
+    public async Task<T> ChangeAsync<T>(Func<TenantTransaction, Task<T>> change, CancellationToken cancellationToken)
+    {
+        var result = await client.TransactAsync(change, default, cancellationToken).ConfigureAwait(false);
+        Forget();
+        return result;
+    }
 
     public async ValueTask<KnownIndexes> ReadIndexesAsync(ReadOptions options, CancellationToken cancellationToken) =>
         Remember(await client.GetAsync(Keys.Definitions, options, cancellationToken).ConfigureAwait(false));
@@ -55,11 +73,19 @@ internal sealed class RecordStore(TenantClient client, string prefix, bool share
     public async Task<IReadOnlyList<IndexDescription>> DescribeAsync(CancellationToken cancellationToken)
     {
         var descriptions = new List<IndexDescription>();
-        foreach (var index in (await ReadIndexesAsync(default, cancellationToken).ConfigureAwait(false)).Stored.Indexes)
+        var known = await ReadIndexesAsync(default, cancellationToken).ConfigureAwait(false);
+        if (known.Entry is null && Declared is { } set)
+        {
+            await set.TryApplyAsync(client, cancellationToken).ConfigureAwait(false);
+            known = await ReadIndexesAsync(default, cancellationToken).ConfigureAwait(false);
+        }
+
+        foreach (var index in known.Stored.Indexes)
         {
             var head = Keys.HeadOf(index.Id);
             var build = await client.GetAsync(head, default(ReadOptions), cancellationToken).ConfigureAwait(false);
-            descriptions.Add(index.Describe(Keys.Prefix, BuildState.Read(head, build)));
+            var isReady = index.IsReady && Shape?.ViewOf(index).Check?.State != CheckState.Pending;
+            descriptions.Add((index with { IsReady = isReady }).Describe(Keys.Prefix, BuildState.Read(head, build)));
         }
 
         return descriptions;
@@ -69,6 +95,9 @@ internal sealed class RecordStore(TenantClient client, string prefix, bool share
     {
         if (Cached is { } known && known.IsSame(entry))
             return known;
+        // A transaction reads its own write, which may never commit.
+        if (entry is { Revision: 0 })
+            return new(entry, StoredIndexes.Read(Keys.Definitions, entry));
         if (_cache.Count >= MaxCachedSets)
             _cache.Clear();
         return _cache[Keys.Prefix] = new KnownIndexes(entry, StoredIndexes.Read(Keys.Definitions, entry));

@@ -9,7 +9,10 @@ internal sealed class RecordType<T>(RecordStore store, JsonTypeInfo<T> type)
 {
     private readonly IValueSerializer<T> _serializer = store.Client.Context.SerializerOf(type);
 
-    public IndexField FieldOf(string property) => RecordProperties.FieldOf(type, property);
+    public IndexField FieldOf(string property) => store.Shape!.FieldOf(PropertyPath.Parse(type, property));
+
+    public RecordConversion ConversionOf(Func<T, T> convert) => record =>
+        Serialize(convert(Read(record).Value) ?? throw new InvalidOperationException("The conversion of a rewrite has returned null."));
 
     public IndexQuery QueryOf(string index, IndexRange range, ScanOptions options = default)
     {

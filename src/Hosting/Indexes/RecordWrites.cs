@@ -1,9 +1,10 @@
+using RaftKv.Engine.Buffers;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Hosting.Indexes;
 
-/// <summary>Changes a record and its entries in a transaction.</summary>
+/// <summary>Changes a record and its entries in a transaction. Sets, rewrites and imports all write through it.</summary>
 /// <remarks>
 /// Invariant: after a write, the record has an entry in each stored index, ready or not (<c>IndexBuildTests</c>).
 /// </remarks>
@@ -11,20 +12,30 @@ internal static class RecordWrites
 {
     /// <summary>Writes a record, or removes it if the value is null. Returns false if the condition does not hold.</summary>
     public static async ValueTask<bool> WriteAsync(
-        this RecordStore store, TenantTransaction transaction, byte[] key, ReadOnlyMemory<byte>? value, WriteOptions options)
+        this RecordStore store, TenantTransaction transaction, byte[] key, ReadOnlyMemory<byte>? value, WriteOptions options, bool isRewrite = false)
     {
         var keys = store.Keys;
-        var indexes = (await store.AssumeIndexesAsync(transaction).ConfigureAwait(false)).Stored.Indexes;
+        var known = await store.AssumeIndexesAsync(transaction).ConfigureAwait(false);
+        var indexes = known.Stored.Indexes;
         var added = keys.EntryKeys(indexes, key, value);
         // One request fetches all that a new record needs.
         ReadOnlyMemory<byte>[] needed = [key, .. added.Where(static entry => entry.IsUnique).Select(static entry => entry.Key)];
         var old = (await transaction.GetManyAsync(needed).ConfigureAwait(false))[0];
         if (options.Condition == (old is null ? WriteCondition.IfPresent : WriteCondition.IfAbsent))
             return false;
+        if (value is not null && store.FindOpenIndexes(known, isRewrite) is { } open)
+        {
+            foreach (var wanted in open)
+                await store.PassAsync(transaction, known.Stored, wanted, new(key, old?.Value, value.Value, isRewrite)).ConfigureAwait(false);
+        }
+
+        var definitions = value is null ? known.Stored : store.Admit(known.Stored, value.Value);
         var removed = new List<byte[]>();
+        // Only a list gives so many entries.
+        var kept = added.Length > IndexBuilder.MaxIndexes ? added.Select(static entry => entry.Key).ToHashSet(BytesComparer.Instance) : null;
         foreach (var entry in keys.EntryKeys(indexes, key, old?.Value))
         {
-            if (!Array.Exists(added, kept => kept.Key.AsSpan().SequenceEqual(entry.Key))
+            if (!(kept?.Contains(entry.Key) ?? entry.IsAmong(added))
                 && await store.FindOtherOwnerAsync(transaction, entry, key).ConfigureAwait(false) is null)
                 removed.Add(entry.Key);
         }
@@ -36,6 +47,8 @@ internal static class RecordWrites
                 throw new DuplicateValueException([duplicate], "Nothing was changed.");
         }
 
+        if (!ReferenceEquals(definitions, known.Stored))
+            transaction.Put(keys.Definitions, definitions.ToBytes());
         // If the transaction reaches its limit here and the delegate goes on, this order leaves only stale entries.
         if (value is { } record)
         {
@@ -54,6 +67,16 @@ internal static class RecordWrites
         return true;
     }
 
+    /// <summary>Writes a record if it has a revision, or is missing for 0.</summary>
+    public static async ValueTask<bool> WriteIfAsync(
+        this RecordStore store, TenantTransaction transaction, byte[] key, ulong revision, ReadOnlyMemory<byte> value, WriteOptions options)
+    {
+        var current = await transaction.GetAsync(key).ConfigureAwait(false);
+        // A record that the transaction has written exists, and has no revision yet.
+        return (revision == 0 ? current is null : current?.Revision == revision)
+            && await store.WriteAsync(transaction, key, value, options).ConfigureAwait(false);
+    }
+
     /// <summary>Checks the arguments of a put before it changes anything.</summary>
     public static void CheckPut(this RecordStore store, byte[] key, ReadOnlyMemory<byte> value, WriteOptions options)
     {
@@ -67,12 +90,15 @@ internal static class RecordWrites
 
     /// <summary>Returns null if the record may take the entry.</summary>
     public static async ValueTask<IndexDuplicate?> FindDuplicateAsync(
-        this RecordStore store, TenantTransaction transaction, EntryKey entry, ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> record)
+        this RecordStore store, TenantTransaction transaction, EntryKey entry, ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> record) =>
+        await store.FindOtherOwnerAsync(transaction, entry, key).ConfigureAwait(false) is { } other
+            ? store.DescribeDuplicate(entry, key, record, other) : null;
+
+    public static IndexDuplicate DescribeDuplicate(
+        this RecordStore store, EntryKey entry, ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> record, string other)
     {
-        if (await store.FindOtherOwnerAsync(transaction, entry, key).ConfigureAwait(false) is not { } other)
-            return null;
         using var json = RecordKeys.TryParse(record)!;
-        var text = string.Join(", ", entry.Index.Fields.Select(field => field.ValueIn(json.RootElement).ToString()));
+        var text = string.Join(", ", entry.Index.Fields.Select(field => field.ValuesIn(json.RootElement)[field.IsList ? entry.Element : 0]));
         return new IndexDuplicate
         {
             Index = entry.Index.Name,

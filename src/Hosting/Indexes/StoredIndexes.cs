@@ -9,9 +9,10 @@ namespace RaftKv.Hosting.Indexes;
 /// <remarks>Invariant: an id is used once, so the entries of a dropped index never belong to a later one (<c>IndexBuildTests</c>).</remarks>
 internal sealed record StoredIndexes(int Version, uint NextId, IndexDefinition[] Indexes)
 {
-    private const int CurrentVersion = 1;
+    // Only definitions with a list get the second version, because RaftKv 0.5 refuses it.
+    private const int FirstVersion = 1, ListVersion = 2;
 
-    private static readonly StoredIndexes None = new(CurrentVersion, 1, []);
+    private static readonly StoredIndexes None = new(FirstVersion, 1, []);
 
     public static StoredIndexes Read(byte[] key, Entry? stored) =>
         stored is { } entry ? IndexJson.Read(key, entry, IndexJson.Default.StoredIndexes, IsValid) : None;
@@ -27,11 +28,22 @@ internal sealed record StoredIndexes(int Version, uint NextId, IndexDefinition[]
         return null;
     }
 
-    public byte[] ToBytes() => JsonSerializer.SerializeToUtf8Bytes(this, IndexJson.Default.StoredIndexes);
+    /// <summary>Returns the present state of an index. After a restore or a flush, its id can belong to another one.</summary>
+    public IndexDefinition? FindSame(IndexDefinition earlier) => Array.Find(Indexes, index => index.Id == earlier.Id && index.Matches(earlier)
+        && (index.Name == earlier.Name || index.Name + IndexBuilder.SuccessorSuffix == earlier.Name));
 
-    private static bool IsValid(StoredIndexes stored) => stored.Version == CurrentVersion && stored.Indexes.All(index =>
+    public StoredIndexes With(IndexDefinition changed) =>
+        this with { Indexes = Array.ConvertAll(Indexes, index => index.Id == changed.Id ? changed : index) };
+
+    public byte[] ToBytes() => JsonSerializer.SerializeToUtf8Bytes(this with { Version = NeededVersion() }, IndexJson.Default.StoredIndexes);
+
+    private static bool IsValid(StoredIndexes stored) => stored.Indexes.All(index =>
         index is { Fields.Length: > 0 } && index.Id < stored.NextId
-        && index.Fields.All(field => field is { Path.Length: > 0 } && field.Path.All(name => name is not null) && Enum.IsDefined(field.Kind)));
+        && index.Fields.All(field => field is { Path: [not null, ..] } && Enum.IsDefined(field.Kind)) && index.CountLists() <= 1
+        && (index.Checks ?? []).All(check => check?.Forms.Length == index.Fields.Length && check.Forms.All(form => form is not null)))
+        && stored.Version == stored.NeededVersion();
+
+    private int NeededVersion() => Indexes.Any(index => index.Fields?.Any(field => field is { IsList: true }) == true) ? ListVersion : FirstVersion;
 }
 
 /// <summary>The position of a build. Persisted as JSON, apart from the definitions, so that a step repeats no write.</summary>
@@ -40,11 +52,15 @@ internal sealed record StoredIndexes(int Version, uint NextId, IndexDefinition[]
 /// <param name="Duplicates">The first records that got no entry.</param>
 internal sealed record BuildState(string? Continuation, long Records, IndexDuplicate[] Duplicates)
 {
+    public static BuildState None { get; } = new(null, 0, []);
+
     public static BuildState Read(byte[] key, Entry? stored) => stored is { } entry
         ? IndexJson.Read(key, entry, IndexJson.Default.BuildState, static state => state.Duplicates.All(duplicate => duplicate is not null))
-        : new(null, 0, []);
+        : None;
 
     public bool HasFailed() => Continuation is null && Duplicates.Length > 0;
+
+    public DuplicateValueException ToException() => new(Duplicates, "The index is not ready: correct the records, and add it again.");
 
     public byte[] ToBytes() => JsonSerializer.SerializeToUtf8Bytes(this, IndexJson.Default.BuildState);
 }
@@ -54,6 +70,7 @@ internal sealed record BuildState(string? Continuation, long Records, IndexDupli
     PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, RespectNullableAnnotations = true, RespectRequiredConstructorParameters = true)]
 [JsonSerializable(typeof(StoredIndexes))]
 [JsonSerializable(typeof(BuildState))]
+[JsonSerializable(typeof(RewriteState))]
 internal sealed partial class IndexJson : JsonSerializerContext
 {
     public static T Read<T>(byte[] key, Entry entry, JsonTypeInfo<T> type, Func<T, bool> isValid)

@@ -42,5 +42,5 @@ internal sealed class TransactionIndexReader(RecordStore store, IndexQuery query
     }
 
     private async ValueTask<EntryRange> ResolveAsync(ScanOptions options) =>
-        Query.Resolve(Store.Keys, (await Store.AssumeIndexesAsync(transaction).ConfigureAwait(false)).Stored, options);
+        Query.Resolve(Store, (await Store.AssumeIndexesAsync(transaction).ConfigureAwait(false)).Stored, options, transaction);
 }

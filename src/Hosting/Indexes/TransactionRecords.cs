@@ -23,6 +23,14 @@ public sealed partial class TransactionRecords<T>
         return _store.WriteAsync(_transaction, whole, bytes, options);
     }
 
+    /// <inheritdoc cref="RecordSet{T}.CompareAndSetAsync"/>
+    public ValueTask<bool> CompareAndSetAsync(string key, ulong expectedRevision, T value, WriteOptions options = default)
+    {
+        var (whole, bytes) = (_store.Keys.RecordKey(key), _type.Serialize(value));
+        _store.CheckPut(whole, bytes, options);
+        return _store.WriteIfAsync(_transaction, whole, expectedRevision, bytes, options);
+    }
+
     /// <inheritdoc cref="RecordSet{T}.DeleteAsync"/>
     public ValueTask<bool> DeleteAsync(string key) =>
         _store.WriteAsync(_transaction, _store.Keys.RecordKey(key), null, new WriteOptions { Condition = WriteCondition.IfPresent });

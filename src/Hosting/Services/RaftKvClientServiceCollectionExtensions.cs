@@ -28,8 +28,8 @@ public static class RaftKvClientServiceCollectionExtensions
         services.TryAddSingleton(provider =>
             new RaftKvClient(provider.GetRequiredService<IOptions<RaftKvClientOptions>>().Value, provider.GetService<ILoggerFactory>()));
         services.AddHostedService(static provider => new ClientStart(provider));
-        services.TryAddSingleton(provider => provider.GetRequiredService<RaftKvClient>().Tenant);
-        services.TryAddSingleton(provider => provider.GetRequiredService<RaftKvClient>().Tenants);
+        services.TryAddSingleton(provider => provider.WithRecords().GetRequiredService<RaftKvClient>().Tenant);
+        services.TryAddSingleton(provider => provider.WithRecords().GetRequiredService<RaftKvClient>().Tenants);
         return services.AddTenantServices();
     }
 

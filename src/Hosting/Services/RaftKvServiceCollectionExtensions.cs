@@ -40,8 +40,8 @@ public static class RaftKvServiceCollectionExtensions
         services.TryAddSingleton(provider => RaftKvNode.ForHost(provider.GetRequiredService<IOptions<RaftKvOptions>>()));
         services.AddHostedService<RaftKvHostedService>();
         InitialRestoreService.AddTo(services);
-        services.TryAddSingleton(provider => provider.GetRequiredService<RaftKvNode>().DefaultTenant);
-        services.TryAddSingleton(provider => provider.GetRequiredService<RaftKvNode>().Tenants);
+        services.TryAddSingleton(provider => provider.WithRecords().GetRequiredService<RaftKvNode>().DefaultTenant);
+        services.TryAddSingleton(provider => provider.WithRecords().GetRequiredService<RaftKvNode>().Tenants);
         return services.AddTenantServices();
     }
 

@@ -5,6 +5,10 @@ public sealed partial class TenantTransaction
 {
     private bool _hasAssumed;
 
+    /// <summary>Set if the attempt has lacked something, such as an index. It waits for at most the given time, or throws.</summary>
+    /// <remarks>The attempt is discarded, also if its delegate has caught the exception. The next one begins after the wait.</remarks>
+    internal Func<TimeSpan, CancellationToken, Task>? Prerequisite { get; set; }
+
     /// <summary>Lets the first attempt use a cached record as if it had read it. The attempt is repeated if the record is outdated.</summary>
     internal void Assume(byte[] key, Entry? cached)
     {

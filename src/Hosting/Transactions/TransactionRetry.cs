@@ -99,8 +99,11 @@ internal sealed class TransactionRetry(TenantClient client, long nanoseconds) : 
             await Clock.DelayAsync(pause, cancellation).ConfigureAwait(false);
         }
 
-        (_runBegan, _commitBegan) = (Elapsed, null);
+        Restart();
     }
+
+    /// <summary>The next attempt begins now.</summary>
+    public void Restart() => (_runBegan, _commitBegan) = (Elapsed, null);
 
     /// <summary>Frees the reserved keys.</summary>
     public void Release()

@@ -33,6 +33,15 @@ internal static class TransactionRunner
             cancellationToken.ThrowIfCancellationRequested();
             var transaction = new TenantTransaction(client, client.Limits, retry, snapshot, cancellationToken);
             var (result, failure) = await AttemptAsync(action, transaction, retry, cancellationToken).ConfigureAwait(false);
+            if (transaction.Prerequisite is { } wait)
+            {
+                retry.Release();
+                await wait(retry.LeftUntilCommit, cancellationToken).ConfigureAwait(false);
+                retry.Restart();
+                snapshot = null;
+                continue;
+            }
+
             var commits = failure is null && transaction.HasWrites;
             ReadOnlyMemory<byte>? changed = null;
             if (commits)

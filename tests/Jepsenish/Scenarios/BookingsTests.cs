@@ -37,6 +37,7 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
     {
         await MembersHaveUniqueAddressesAsync();
         await MissingIndexesAdmitNoDuplicateAsync();
+        await OldMembersAreRewrittenAndFoundByTheirDefaultsAsync();
         await BookingsAreCheckedAndRemindedAsync();
         await ImportAsync();
 
@@ -52,11 +53,12 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
         var reminders = await Acme.Queue("reminders").PeekAsync().Select(message => message.EnqueueId!).ToListAsync();
         Assert.Equal(bookings.Where(b => b.Value.Room != "imported").Select(b => b.Id), reminders.Order(StringComparer.Ordinal));
 
-        await AssertIndexesAsync("booking/", bookings,
+        await AssertIndexesAsync("booking/", bookings, otherKeys: 0,
             ("room", b => $"{b.Room} {b.End:u}"), ("member", b => $"{b.Member} {b.Start:u}"), ("start", b => $"{b.Start:u}"));
         var members = await ReadRecordsAsync<Member>("member/");
         Assert.Distinct(members.Select(m => m.Value.Email));
-        await AssertIndexesAsync("member/", members, ("email", m => m.Email));
+        // The rewrite and the empty index of teams have one key each.
+        await AssertIndexesAsync("member/", members, otherKeys: 2, ("email", m => m.Email));
 
         Assert.Equal(members, await ReadPagesAsync<Member>("acme/members"));
         Assert.Equal(
@@ -101,6 +103,20 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
         await PutAsync("bare/bookings/1", At("blue", "ada", 0, 1));
     }
 
+    /// <summary>With Native AOT, this also shows that lambdas, lists and defaults need no generated code.</summary>
+    private async Task OldMembersAreRewrittenAndFoundByTheirDefaultsAsync()
+    {
+        await PutAsync("old", null);
+        var old = _cluster.Client.Tenants.Open("old");
+        await PutAsync("old/members/bob", new { Name = "Bob", Email = "bob@example.com", Teams = new[] { "red" }, Role = "Guest" });
+        await old.Records("member/", TypeOf<JsonElement>())
+            .PutAsync("ada", JsonElement.Parse("""{"name":" Ada","email":"ada@example.com","teams":["red","blue"]}"""));
+        Assert.Equal(" Ada", Assert.Single(await ReadPagesAsync<Member>("old/teams/red")).Value.Name);
+        Assert.Contains("\"omitted\":\"Regular\"", (await old.GetAsync("~indexes/member/"))?.Text, StringComparison.Ordinal);
+        await old.DeleteRangeAsync(KeyRange.Prefix("~"));
+        await _cluster.UntilAsync("the name is trimmed", async () => await ReadPagesAsync<Member>("old/teams/blue") is [{ Value.Name: "Ada" }]);
+    }
+
     private async Task BookingsAreCheckedAndRemindedAsync()
     {
         await PutAsync("tour/bookings/1", At("blue", "ada", 0, 8));
@@ -128,10 +144,8 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
         using var batch = Acme.CreateBatch();
         for (var i = 0; i < Imported; i++)
             batch.Put($"booking/{i}i", JsonSerializer.Serialize(_acknowledged[$"{i}i"] = At("imported", "m0", i, i + 1), TypeOf<Booking>()));
-        await Bookings.DropIndexAsync("room");
-        await Bookings.DropIndexAsync("member");
         await Acme.BatchAsync(batch);
-        await PutAsync("acme", null);
+        await Bookings.VerifyIndexesAsync(repair: true);
     }
 
     /// <summary>Competes with the other callers for a few hours of two rooms and for a few addresses, and cancels some bookings.</summary>
@@ -172,7 +186,7 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
             await AwaitBookingsAsync();
             await KillBuilderAsync();
 
-            // A read continues the interrupted build. The sample's code does not know the index "start".
+            // The instances continue the interrupted build. The sample's code does not know the index "start".
             await _cluster.Client.Tenants.AlterAsync("acme", settings => settings with { Partitions = Partitions });
             var builds = Task.WhenAll(GetAsync("acme/members/m0/bookings"), AddStartIndexAsync());
             await _cluster.KillAndStartAsync(1);
@@ -202,21 +216,15 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
         }
     });
 
-    /// <summary>Kills the instance that builds an index. Repeats that until the index is left half-built.</summary>
+    /// <summary>Drops a declared index, and kills all instances while they build it again.</summary>
     private Task KillBuilderAsync() => _cluster.UntilAsync("a kill has interrupted a build", async () =>
     {
         await Bookings.DropIndexAsync("member");
-        var build = _cluster.TrySendAsync(0, HttpMethod.Put, "acme");
-        while (!await IsHalfBuiltAsync())
-        {
-            if (build.IsCompleted)
-                return false;
-        }
-
-        await _cluster.KillAndStartAsync(0);
-        await build;
-        await _cluster.UntilAsync("the instance is back", async () => await _cluster.TrySendAsync(0, HttpMethod.Get, "acme/members") is not null);
-        return await IsHalfBuiltAsync();
+        if (!await IsHalfBuiltAsync())
+            return false;
+        await _cluster.KillAndStartAsync(0, 1, 2);
+        await GetAsync("acme/members");
+        return true;
     });
 
     private async Task<bool> IsHalfBuiltAsync() => (await Bookings.ListIndexesAsync()).Any(index => index is { IsReady: false, IndexedRecords: > 0 });
@@ -228,7 +236,8 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
     }
 
     /// <summary>Compares each index with the sorted records. A read skips stale entries, so the stored keys are counted too.</summary>
-    private async Task AssertIndexesAsync<T>(string prefix, List<Item<T>> records, params (string Name, Func<T, string> Order)[] indexes)
+    private async Task AssertIndexesAsync<T>(
+        string prefix, List<Item<T>> records, int otherKeys, params (string Name, Func<T, string> Order)[] indexes)
     {
         foreach (var (name, order) in indexes)
         {
@@ -237,7 +246,7 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
         }
 
         // Each index has one more key, with the state of its build.
-        Assert.Equal(indexes.Length * (records.Count + 1), await Acme.ScanAsync($"~index/{prefix}").CountAsync());
+        Assert.Equal((indexes.Length * (records.Count + 1)) + otherKeys, await Acme.ScanAsync($"~index/{prefix}").CountAsync());
     }
 
     private async Task<List<Item<T>>> ReadRecordsAsync<T>(string prefix) =>

@@ -97,11 +97,38 @@ public class IndexBuildTests
     {
         await using var t = await IndexedTenant.StartAsync(records: 80, hasIndexes: false);
         await t.Node.Tenants.AlterAsync(IndexedTenant.Name, s => s with { MaxKeys = 100 });
-        await Assert.ThrowsAsync<QuotaExceededException>(() => t.AddEmailAsync());
+        var error = await Assert.ThrowsAsync<QuotaExceededException>(() => t.AddEmailAsync());
+        Assert.Contains("needs 82 keys, but the tenant has room for 20", error.Message, StringComparison.Ordinal);
+        Assert.Equal(80, await t.Tenant.CountAsync(KeyRange.All));
         await t.Node.Tenants.AlterAsync(IndexedTenant.Name, s => s with { MaxKeys = 0, MaxOperationsPerSecond = 80 });
         var last = default(IndexDescription);
         await t.AddEmailAsync(step => last = step);
         Assert.Equal((true, 80L), (last!.IsReady, last.IndexedRecords));
+    }
+
+    [Fact]
+    public async Task A_build_that_loses_its_room_leaves_no_entries()
+    {
+        await using var t = await IndexedTenant.StartAsync(records: 80, hasIndexes: false);
+        await t.BeginEmailAsync();
+        await t.Node.Tenants.AlterAsync(IndexedTenant.Name, s => s with { MaxKeys = 120 });
+        var error = await Assert.ThrowsAsync<QuotaExceededException>(() => t.AddEmailAsync());
+        Assert.DoesNotContain("Nothing was changed", error.Message, StringComparison.Ordinal);
+        Assert.Equal(0, await t.Tenant.CountAsync(KeyRange.Prefix("~index/")));
+        await t.Node.Tenants.AlterAsync(IndexedTenant.Name, s => s with { MaxKeys = 0, MaxBytes = 4000 });
+        error = await Assert.ThrowsAsync<QuotaExceededException>(() => t.Remote.AddIndexAsync("age", ["Age"]));
+        Assert.Contains("bytes, but the tenant has room for", error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task An_added_unique_index_returns_after_a_flush_but_not_after_a_drop()
+    {
+        await using var t = await IndexedTenant.StartAsync();
+        await t.Tenant.DeleteRangeAsync(KeyRange.All);
+        await t.Remote.PutAsync("a", new Person("a"));
+        await Assert.ThrowsAsync<DuplicateValueException>(async () => await t.People.PutAsync("b", new Person("a")));
+        await t.Remote.DropIndexAsync("email");
+        Assert.True(await t.People.PutAsync("b", new Person("a")));
     }
 
     [Fact]

@@ -33,6 +33,15 @@ public class OrderedValuesTests
     }
 
     [Fact]
+    public void The_folding_of_case_is_the_same_in_each_runtime()
+    {
+        Assert.Equal("s\u0264\U00010D70\u0130\u0131", CaseFolding.Fold("\u017F\uA7CB\U00010D50\u0130\u0131"));
+        var changed = Enumerable.Range(0, 0x20000).Where(Rune.IsValid)
+            .Select(from => (from, to: char.ConvertToUtf32(CaseFolding.Fold(char.ConvertFromUtf32(from)), 0))).Where(p => p.from != p.to).ToList();
+        Assert.Equal((1481, 2193278262011), (changed.Count, changed.Sum(p => (long)p.from * p.to)));
+    }
+
+    [Fact]
     public void Long_texts_stay_short_and_distinct()
     {
         var start = new string('a', OrderedValues.OrderedBytes);

@@ -126,6 +126,53 @@ public class RecordSetTests
         Assert.Equal(1, runs);
     }
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(4)]
+    public async Task Of_several_puts_that_require_one_revision_one_succeeds(int partitions)
+    {
+        await using var t = await IndexedTenant.StartAsync(partitions);
+        Assert.True(await t.People.CompareAndSetAsync("a", 0, new Person("a")));
+        Assert.False(await t.People.CompareAndSetAsync("a", 0, new Person("b")));
+        var revision = (await t.People.FindAsync("email", "a"))!.Revision;
+        var puts = Enumerable.Range(0, 4).Select(i => t.Remote.CompareAndSetAsync("a", revision, new Person($"{i}")).AsTask());
+        Assert.Single(await Task.WhenAll(puts), true);
+        await t.Tenant.TransactAsync(async tx =>
+        {
+            Assert.True(await t.People.In(tx).CompareAndSetAsync("b", 0, new Person("b")));
+            Assert.False(await t.People.In(tx).CompareAndSetAsync("b", 0, new Person("c")));
+        });
+        await t.AssertConsistentAsync(2);
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(4)]
+    public async Task Each_element_of_a_list_has_an_entry(int partitions)
+    {
+        await using var t = await IndexedTenant.StartAsync(partitions, records: 2, hasIndexes: false);
+        await t.People.PutAsync("a", new Person("a") { Tags = ["x", "X", "y"] });
+        await t.Remote.AddIndexAsync("tag", ["Tags[]"], new() { Unique = true, IgnoreCase = true });
+        var other = new Person("b") { Tags = ["w", "Y"] };
+        Assert.Equal("Y", (await Assert.ThrowsAsync<DuplicateValueException>(async () => await t.People.PutAsync("b", other))).Value);
+        await t.People.PutAsync("a", new Person("a") { Tags = ["x", "z"] });
+        await t.People.PutAsync("b", other);
+        Assert.Equal(("a", "b"), (await t.KeysAsync("tag", IndexRange.Of("X")), await t.KeysAsync("tag", IndexRange.Of("y"))));
+        Assert.Equal(5, await t.Tenant.CountAsync(KeyRange.Prefix("~index/")));
+
+        using var file = new MemoryStream();
+        await t.Node.ExportAsync(file, new() { Tenant = IndexedTenant.Name });
+        file.Position = 0;
+        var copy = (await t.Node.Tenants.CreateAsync("copy")).Records("p/", PersonJson.Default.Person);
+        await t.Node.ImportAsync(file, new() { Tenant = "copy" });
+        Assert.Equal("a", (await copy.FindAsync("tag", "z"))?.Key);
+
+        // Version 0.5 refuses every version of the definitions but the first.
+        Assert.StartsWith("""{"version":2""", (await t.Tenant.GetAsync("~indexes/p/"))?.Text, StringComparison.Ordinal);
+        await t.People.DropIndexAsync("tag");
+        Assert.StartsWith("""{"version":1""", (await t.Tenant.GetAsync("~indexes/p/"))?.Text, StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task A_write_is_one_log_entry()
     {

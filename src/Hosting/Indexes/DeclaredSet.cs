@@ -1,0 +1,90 @@
+using RaftKv.Consensus.Tenants;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting.Indexes;
+
+/// <summary>An index that the application relies on, with the type that has named it.</summary>
+internal sealed record WantedIndex(IndexDefinition Definition, RecordShape Shape, IProgress<IndexDescription>? Progress = null);
+
+/// <summary>A record set as the application has declared it.</summary>
+/// <param name="Keys">The keys.</param>
+/// <param name="Shape">The type.</param>
+/// <param name="Indexes">The indexes.</param>
+/// <param name="Rewrites">The conversions, in the order of their versions.</param>
+/// <param name="WriteAgain">The conversion that only reads and writes a record.</param>
+/// <param name="Filter">Selects the tenants; null for all.</param>
+internal sealed record DeclaredSet(
+    RecordKeys Keys,
+    RecordShape Shape,
+    WantedIndex[] Indexes,
+    KeyValuePair<int, Func<RecordStore, RecordConversion>>[] Rewrites,
+    Func<RecordStore, RecordConversion> WriteAgain,
+    Func<string, bool>? Filter)
+{
+    /// <summary>A flush clears one partition after the other. A build in between would leave entries of cleared records.</summary>
+    private static readonly TimeSpan FlushTime = TimeSpan.FromSeconds(1);
+
+    /// <summary>Fires when the declaration ends, or its node or client stops.</summary>
+    public CancellationToken Stopping { get; init; }
+
+    public bool Covers(string? tenant) => tenant is not null && (Filter?.Invoke(tenant) ?? true);
+
+    public WantedIndex? Find(string name)
+    {
+        foreach (var index in Indexes)
+        {
+            if (index.Definition.Name == name)
+                return index;
+        }
+
+        return null;
+    }
+
+    /// <summary>Brings a tenant to the declared state. An index that fails does not hold up the others.</summary>
+    /// <param name="client">The tenant.</param>
+    /// <param name="isUsed">False to leave the default tenant alone if it lacks the set, because a restore needs that tenant empty.</param>
+    public async Task ApplyAsync(TenantClient client, bool isUsed)
+    {
+        if (!Covers(client.Name))
+            return;
+        var store = new RecordStore(client.Pin(), Keys.Prefix) { Shape = Shape };
+        var known = await store.ReadIndexesAsync(default, Stopping).ConfigureAwait(false);
+        if (!isUsed && known.Entry is null)
+        {
+            if (client.Name == TenantRecord.Default && await store.IsEmptyAsync(Stopping).ConfigureAwait(false))
+                return;
+            if (store.Client.Keys.Partitions > 1)
+                await client.Clock.DelayAsync(FlushTime, Stopping).ConfigureAwait(false);
+        }
+
+        Exception? first = null;
+        // Writes wait for the unique indexes.
+        foreach (var wanted in Indexes.Where(index => !IsDone(known.Stored, index.Definition)).OrderBy(index => !index.Definition.Unique))
+        {
+            var failure = await store.Schemas.Jobs.Start(store, wanted.Definition.Name, wanted).Ended.ConfigureAwait(false);
+            first ??= failure;
+        }
+
+        await RewriteAsync(store).ConfigureAwait(false);
+        if (first is not null)
+            throw first;
+    }
+
+    /// <summary>Waits for <see cref="ApplyAsync"/> up to the timeout of a request. <see cref="SchemaKeeper"/> reports its failures.</summary>
+    public async Task TryApplyAsync(TenantClient client, CancellationToken cancellationToken)
+    {
+        await ApplyQuietlyAsync().WaitAsync(IndexJobs.LimitWait(client.Timeout), client.Clock, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+        async Task ApplyQuietlyAsync() => await ApplyAsync(client, isUsed: true).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    public async Task RewriteAsync(RecordStore store)
+    {
+        foreach (var (version, bind) in Rewrites)
+            await new RecordRewriter(store, Stopping).RewriteAsync(version, bind(store), null).ConfigureAwait(false);
+    }
+
+    private bool IsDone(StoredIndexes stored, IndexDefinition wanted) => stored.Find(wanted.Name) is { IsReady: true } index
+        && index.Matches(wanted) && Shape.ViewOf(index).State == CheckState.Passed && stored.Find(wanted.Name + IndexBuilder.SuccessorSuffix) is null;
+}

@@ -1,0 +1,42 @@
+using System.Text.Json;
+
+namespace RaftKv.Hosting.Indexes;
+
+/// <summary>Persisted: numbers never change.</summary>
+internal enum CheckState
+{
+    /// <summary>The comparison is under way, or has found a mismatch.</summary>
+    Pending = 0,
+
+    /// <summary>The first comparison of an index of version 0.5 is under way. The index answers until a mismatch is found.</summary>
+    Presumed = 1,
+    Passed = 2,
+}
+
+/// <summary>How a type reads an indexed property. Persisted as JSON.</summary>
+/// <param name="Changes">Hash of the sample values that the type would write back differently; empty if there are none.</param>
+/// <param name="MayBeMissing">True if a missing property always reads as the value that the index gives it.</param>
+internal sealed record FieldForm(string Changes, bool MayBeMissing)
+{
+    /// <summary>The changes of a type that lacks the property.</summary>
+    public const string Absent = "absent";
+
+    /// <summary>True if no record can read as another value than the index gives it.</summary>
+    public bool TakesAll() => MayBeMissing && Changes is "" or Absent;
+}
+
+/// <summary>States that the types with these forms read each record as the index has it. Persisted as JSON.</summary>
+/// <param name="Forms">One form for each field.</param>
+/// <param name="Since">Revision of the definitions before the comparison. It distinguishes a later comparison with the same forms.</param>
+/// <param name="State">State of the comparison.</param>
+internal sealed record IndexCheck(FieldForm[] Forms, ulong Since, CheckState State)
+{
+    /// <summary>True if the statement also holds for a record from a writer with other forms, or without a type.</summary>
+    public bool HoldsFor(IndexField[] fields, JsonElement record, FieldForm[]? writer) => fields.Index().All(pair =>
+    {
+        var (field, form, other) = (pair.Item, Forms[pair.Index], writer?[pair.Index]);
+        var isMissing = field.IsMissingIn(record);
+        return form == other || form.TakesAll() || ((form.MayBeMissing || !isMissing)
+            && (form.Changes.Length == 0 || form.Changes == other?.Changes || (field.IsList ? field.ValuesIn(record).Length == 0 : isMissing)));
+    });
+}

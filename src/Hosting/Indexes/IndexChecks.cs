@@ -1,0 +1,120 @@
+using System.Text;
+using RaftKv.Engine;
+using RaftKv.Hosting.Transactions;
+
+namespace RaftKv.Hosting.Indexes;
+
+/// <summary>Compares the values that an index gives to the records with those that a type reads. See docs/inside/indexes.md.</summary>
+/// <remarks>Invariant: a check is stored before its walk, and each write that could falsify it removes it (<c>ChangedTypeTests</c>).</remarks>
+internal static class IndexChecks
+{
+    private const int MaxChecks = 8, MaxWalks = 3;
+
+    /// <summary>Lets a ready index answer the store's type. Returns the reason if it cannot; null also if the index is gone.</summary>
+    public static async Task<string?> CheckAsync(this RecordStore store, IndexDefinition index, CancellationToken cancellationToken)
+    {
+        if (store.Shape is not { } shape || shape.ViewOf(index).State == CheckState.Passed)
+            return null;
+        var steps = new IndexSteps(store, cancellationToken);
+        for (var walks = 0; walks < MaxWalks; walks++)
+        {
+            var begun = await ChangeAsync((view, revision) => view.Check ?? new(view.Forms, revision, view.State)).ConfigureAwait(false);
+            if (begun is null or { State: CheckState.Passed })
+                return null;
+            var mismatch = await store.FindMismatchAsync(steps, index, begun.State, cancellationToken).ConfigureAwait(false);
+            var result = begun with { State = mismatch is null ? CheckState.Passed : CheckState.Pending };
+            var ended = await ChangeAsync((view, _) => view.Check?.Since == begun.Since && view.State != CheckState.Passed ? result : view.Check)
+                .ConfigureAwait(false);
+            if (ended?.State == CheckState.Passed)
+                return null;
+            if (mismatch is not null)
+                return mismatch;
+        }
+
+        return $"cannot answer the type {shape.Type.Type.Name} while an import or another version of the type writes its properties differently";
+
+        Task<IndexCheck?> ChangeAsync(Func<TypedIndex, ulong, IndexCheck?> change) => steps.RetryAsync(() => store.ChangeAsync(async transaction =>
+        {
+            var known = await store.ReadIndexesAsync(transaction).ConfigureAwait(false);
+            if (known.Stored.FindSame(index) is not { IsReady: true } current)
+                return null;
+            var view = shape.ViewOf(current);
+            var next = change(view, known.Entry!.Value.Revision);
+            if (next?.State != view.Check?.State)
+                transaction.Put(store.Keys.Definitions, known.Stored.With(Replace(current, view.Check, next)).ToBytes());
+            return next;
+        }, cancellationToken));
+    }
+
+    /// <summary>Refuses a record that its own type would not find, and returns the definitions without the checks that the record ends.</summary>
+    /// <exception cref="InvalidOperationException">An index would have another value than the record reads as.</exception>
+    public static StoredIndexes Admit(this RecordStore store, StoredIndexes stored, ReadOnlyMemory<byte> record)
+    {
+        foreach (var index in stored.Indexes)
+        {
+            var view = store.Shape?.ViewOf(index);
+            if (view is { AlwaysFits: false } && view.FindMismatch(record) is { } field)
+                throw new InvalidOperationException($"The index {index.Name} of the records '{store.Keys.Prefix}' would not find this record, "
+                    + $"because its JSON does not have at '{field}' the value that the property reads as. Let the type write and read the "
+                    + "property under that name, or call RebuildIndexAsync if its default has changed. Nothing was changed.");
+            if (view?.CanRevoke ?? index.Checks is { Length: > 0 })
+                stored = Revoke(stored, index, record, view);
+        }
+
+        return stored;
+    }
+
+    /// <summary>Counts the records of a step that read as other values. With <paramref name="revokes"/>, their indexes stop answering.</summary>
+    public static async Task<int> CountMismatchesAsync(this RecordStore store, TenantTransaction transaction, IndexStep step, bool revokes)
+    {
+        var (count, stored) = (0, step.Stored);
+        foreach (var record in (await transaction.GetPlainAsync(step.Keys).ConfigureAwait(false)).OfType<Entry>())
+        {
+            var affected = Array.FindAll(stored.Indexes, index => index.IsReady && store.Shape?.ViewOf(index) is { } view
+                && (view.MisreadField ?? view.FindMismatch(record.Value)) is not null);
+            count += Math.Min(affected.Length, 1);
+            foreach (var index in affected.Where(index => revokes && store.Shape!.ViewOf(index).State != CheckState.Pending))
+                stored = stored.With(Replace(index, store.Shape!.ViewOf(index).Check, null));
+        }
+
+        if (stored != step.Stored)
+            transaction.Put(store.Keys.Definitions, stored.ToBytes());
+        return count;
+    }
+
+    private static IndexDefinition Replace(IndexDefinition index, IndexCheck? old, IndexCheck? next) =>
+        index with { Checks = [.. (index.Checks ?? []).Where(check => check != old).Append(next).OfType<IndexCheck>().TakeLast(MaxChecks)] };
+
+    private static StoredIndexes Revoke(StoredIndexes stored, IndexDefinition index, ReadOnlyMemory<byte> record, TypedIndex? writer)
+    {
+        using var json = RecordKeys.TryParse(record);
+        var kept = Array.FindAll(index.Checks!, check => json is null || check.HoldsFor(index.Fields, json.RootElement, writer?.Forms));
+        return kept.Length == index.Checks!.Length ? stored : stored.With(index with { Checks = kept });
+    }
+
+    private static async Task<string?> FindMismatchAsync(
+        this RecordStore store, IndexSteps steps, IndexDefinition index, CheckState state, CancellationToken cancellationToken)
+    {
+        var (view, needsRepair) = (store.Shape!.ViewOf(index), false);
+        if (view.MisreadField is { } misread)
+            return $"takes '{misread}' for a number, but its converter writes text: call RebuildIndexAsync";
+        await foreach (var (key, record) in steps.ReadRecordsAsync().ConfigureAwait(false))
+        {
+            if (view.FindMismatch(record.Value) is { } field)
+                return $"would miss records such as '{PrintableText.OfKey(key.Span)}', whose '{field}' the type {store.Shape.Type.Type.Name} reads "
+                    + "as another value than is stored: call RewriteAsync, or RebuildIndexAsync if the property has a new default";
+            // Version 0.5 has folded the case of letters by the tables of its runtime.
+            needsRepair = needsRepair || (state == CheckState.Presumed && index.IgnoreCase && HasOtherThanAscii(index, record.Value));
+        }
+
+        if (needsRepair)
+            await new RecordStore(store.Client, store.Keys.Prefix).VerifyAsync(repair: true, cancellationToken).ConfigureAwait(false);
+        return null;
+    }
+
+    private static bool HasOtherThanAscii(IndexDefinition index, ReadOnlyMemory<byte> record) => PropertyProbe.Try(() =>
+    {
+        using var json = RecordKeys.TryParse(record);
+        return json is not null && index.Fields.SelectMany(field => field.ValuesIn(json.RootElement)).Any(value => !Ascii.IsValid(value.ToString()));
+    });
+}

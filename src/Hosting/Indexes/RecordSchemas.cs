@@ -1,0 +1,57 @@
+using System.Collections.Concurrent;
+using System.Collections.Immutable;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting.Indexes;
+
+/// <summary>The record sets and indexes that the application of one node or client relies on. Thread-safe.</summary>
+internal sealed class RecordSchemas
+{
+    private readonly ConcurrentDictionary<(string? Tenant, string Prefix), WantedIndex[]> _added = [];
+    private ImmutableArray<DeclaredSet> _declared = [];
+
+    public IndexJobs Jobs { get; } = new();
+
+    /// <summary>Returns a tenant's quotas of keys and bytes; null without a directory of tenants.</summary>
+    public Func<string, CancellationToken, Task<QuotaUse[]>>? ReadQuotas { get; set; }
+
+    public ImmutableArray<DeclaredSet> Declared => _declared;
+
+    public static RecordSchemas Of(ClientContext context) => context.Share(static () => new RecordSchemas());
+
+    public void Declare(DeclaredSet set) => ImmutableInterlocked.Update(ref _declared, all => all.Add(set));
+
+    public void Withdraw(DeclaredSet set) => ImmutableInterlocked.Update(ref _declared, all => all.Remove(set));
+
+    /// <summary>Returns the latest declaration of a set, if possible one with the store's type. Hosts in a test can share a node.</summary>
+    public DeclaredSet? FindDeclared(RecordStore store)
+    {
+        DeclaredSet? found = null;
+        foreach (var set in _declared)
+        {
+            if (set.Keys.Prefix == store.Keys.Prefix && set.Covers(store.Client.Name)
+                && (found is null || found.Shape != store.Shape || set.Shape == store.Shape))
+                found = set;
+        }
+
+        return found;
+    }
+
+    /// <summary>Returns the unique indexes that <c>AddIndexAsync</c> has made ready, with the ids that they had last.</summary>
+    public WantedIndex[] AddedTo(RecordStore store) => _added.TryGetValue((store.Client.Name, store.Keys.Prefix), out var added) ? added : [];
+
+    /// <summary>Remembers an added index, or forgets it for null.</summary>
+    public void SetAdded(RecordStore store, string name, WantedIndex? index)
+    {
+        _added.AddOrUpdate((store.Client.Name, store.Keys.Prefix), _ => Replace([]), (_, all) => Replace(all));
+
+        WantedIndex[] Replace(WantedIndex[] all) => [.. all.Where(other => other.Definition.Name != name).Append(index).OfType<WantedIndex>()];
+    }
+
+    /// <summary>Forgets the added indexes of a dropped tenant.</summary>
+    public void ForgetTenant(string name)
+    {
+        foreach (var (key, _) in _added.Where(pair => pair.Key.Tenant == name))
+            _added.TryRemove(key, out _);
+    }
+}

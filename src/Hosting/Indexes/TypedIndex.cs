@@ -1,0 +1,55 @@
+using System.Text.Json;
+
+namespace RaftKv.Hosting.Indexes;
+
+/// <summary>A stored index as one type of the application sees it. Immutable.</summary>
+internal sealed class TypedIndex
+{
+    /// <summary>A type without the property reads no value that could differ.</summary>
+    private static readonly FieldForm Unknown = new(FieldForm.Absent, MayBeMissing: true);
+
+    private readonly RecordShape _shape;
+    private readonly bool _ignoresCase;
+    private readonly (IndexField Field, PropertyProbe Property)[] _known;
+
+    public TypedIndex(RecordShape shape, IndexDefinition index)
+    {
+        (_shape, _ignoresCase) = (shape, index.IgnoreCase);
+        var all = Array.ConvertAll(index.Fields, field => (Field: field, Property: shape.FindProperty(field.Path)));
+        _known = [.. all.Where(pair => pair.Property is not null).Select(pair => (pair.Field, pair.Property!))];
+        Forms = Array.ConvertAll(all, pair => pair.Property?.FormOf(pair.Field) ?? Unknown);
+        Check = index.Checks?.FirstOrDefault(check => check.Forms.SequenceEqual(Forms));
+        State = index.Checks is null ? CheckState.Presumed : Check?.State ?? CheckState.Pending;
+        AlwaysFits = _known.All(pair => pair.Property.AlwaysFits(pair.Field));
+        CanRevoke = index.Checks?.Any(check => check.Forms.Where((form, i) => form != Forms[i] && !form.TakesAll()).Any()) == true;
+        MisreadField = Array.Find(_known, pair => pair.Property.Misreads(pair.Field)).Field;
+    }
+
+    public FieldForm[] Forms { get; }
+
+    /// <summary>The stored comparison for this type; null if there is none.</summary>
+    public IndexCheck? Check { get; }
+
+    public CheckState State { get; }
+
+    /// <summary>True if a record that this type has written needs no comparison.</summary>
+    public bool AlwaysFits { get; }
+
+    /// <summary>True if a record that this type writes can end the check of another type.</summary>
+    public bool CanRevoke { get; }
+
+    /// <summary>A field whose kind does not fit the converter of its property; null if there is none.</summary>
+    public IndexField? MisreadField { get; }
+
+    /// <summary>Returns a field that reads as another value than the index gives it. A record that cannot be read has none.</summary>
+    public IndexField? FindMismatch(ReadOnlyMemory<byte> record) => PropertyProbe.Try(() =>
+    {
+        var value = JsonSerializer.Deserialize(record.Span, _shape.Type);
+        using var json = RecordKeys.TryParse(record)!;
+        return Array.Find(_known, pair => !Encode(pair.Field, pair.Field.ValuesIn(json.RootElement)).ToHashSet()
+            .SetEquals(Encode(pair.Field, pair.Property.Path.ValuesIn(value)))).Field;
+    });
+
+    private IEnumerable<string> Encode(IndexField field, IEnumerable<JsonElement> values) =>
+        values.Select(value => field.Encode(value, _ignoresCase));
+}

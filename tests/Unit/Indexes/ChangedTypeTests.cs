@@ -1,0 +1,230 @@
+using System.Globalization;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using System.Text.Json.Serialization.Metadata;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Indexes;
+using RaftKv.Tests.Harness;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Indexes;
+
+/// <summary>A record is found by the value that it reads as, or a call says why not.</summary>
+[Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
+public class ChangedTypeTests
+{
+    private static readonly JsonSerializerOptions Texts = new(JsonSerializerOptions.Web) { Converters = { new JsonStringEnumConverter() } };
+    private static readonly JsonSerializerOptions Hex = new(JsonSerializerOptions.Web) { Converters = { new HexConverter() } };
+    private static readonly JsonSerializerOptions Sparse =
+        new(JsonSerializerOptions.Web) { DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault, IgnoreReadOnlyProperties = true };
+
+    private static readonly JsonSerializerOptions Shared = new(JsonSerializerOptions.Web) { ReferenceHandler = ReferenceHandler.Preserve };
+
+    [JsonDerivedType(typeof(Card), "card")]
+    [JsonDerivedType(typeof(Wire), "wire")]
+    private interface IPayment
+    {
+        string Reference { get; }
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(4)]
+    public async Task Records_of_the_old_type_are_found_by_the_defaults_of_new_properties(int partitions)
+    {
+        await using var t = await IndexedTenant.StartAsync(partitions, hasIndexes: false);
+        var (old, next) = (Open<First>(t.RemoteTenant), Open<Second>(t.Tenant));
+        await old.PutAsync("before", new("a"));
+        await next.AddIndexAsync("n", ["IsClosed", "Rank", "Queue"]);
+        var definitions = await t.Tenant.GetAsync("~indexes/p/");
+        await old.PutAsync("after", new("b"));
+        Assert.Equal("after before", await KeysAsync(next, false, 3, "general"));
+        Assert.Equal(definitions?.Revision, (await t.Tenant.GetAsync("~indexes/p/"))?.Revision);
+        Assert.True((await next.VerifyIndexesAsync()).IsConsistent);
+    }
+
+    [Theory]
+    [InlineData("Shade", Shade.Red)]
+    [InlineData("Title", "a")]
+    [InlineData("Upper", "A")]
+    [InlineData("Home.City", "Oslo")]
+    public async Task An_index_does_not_answer_while_records_need_a_rewrite(string property, object value)
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        var (old, next) = (Open<First>(t.RemoteTenant), Open<Third>(t.Tenant, Texts));
+        await old.PutAsync("1", new("a"));
+        await Assert.ThrowsAsync<IndexNotReadyException>(() => next.AddIndexAsync("n", [property]));
+        Assert.Equal(1, (await next.VerifyIndexesAsync()).MismatchedRecords);
+        await next.RewriteAsync(1, record => record);
+        Assert.Equal("1", await KeysAsync(next, value));
+
+        await old.PutAsync("2", new("a"));
+        Assert.Contains("p/2", (await Assert.ThrowsAsync<IndexNotReadyException>(() => KeysAsync(next, value))).Message, StringComparison.Ordinal);
+        await next.RewriteAsync(2, record => record);
+        await next.PutAsync("3", new() { Title = "a" });
+        Assert.Equal("1 2 3", await KeysAsync(next, value));
+    }
+
+    [Fact]
+    public async Task A_declared_rewrite_also_converts_the_later_writes_of_an_old_instance()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await Open<First>(t.RemoteTenant).PutAsync("1", new("a"));
+        using var declared = t.Node.Tenants.DeclareRecords("p/", TypeOf<Third>(), set => set.Index("n", r => r.Title).Rewrite(1, r => r));
+        Assert.Equal("1", await KeysAsync(t.Tenant.Records<Third>(), "a"));
+        await Open<First>(t.RemoteTenant).PutAsync("2", new("a"));
+        Assert.Equal("1 2", await KeysAsync(t.Tenant.Records<Third>(), "a"));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task An_index_of_the_last_release_is_rebuilt_only_if_it_misses_records(bool isAffected)
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await DefineAsReleasedAsync(t.Tenant, "rank", FieldKind.Number);
+        var next = Open<Second>(t.Tenant);
+        await (isAffected ? Open<First>(t.Tenant).PutAsync("1", new("a")) : next.PutAsync("1", new() { Name = "a" }));
+        Assert.Equal(!isAffected, (await next.VerifyIndexesAsync()).IsConsistent);
+        Assert.Equal(isAffected, await Record.ExceptionAsync(() => KeysAsync(next, 3)) is IndexNotReadyException);
+        await next.AddIndexAsync("n", ["Rank"], new() { IgnoreCase = true });
+        Assert.Equal("1", await KeysAsync(next, 3));
+        Assert.Equal(isAffected ? 0 : 1, await t.Tenant.CountAsync(new RecordKeys("p/").EntriesOf(1)));
+        Assert.Equal("n", Assert.Single(await next.ListIndexesAsync()).Name);
+    }
+
+    [Fact]
+    public async Task An_entry_that_another_runtime_has_folded_is_replaced()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await DefineAsReleasedAsync(t.Tenant, "name", FieldKind.Text, ignoreCase: "false");
+        await Open<First>(t.Tenant).PutAsync("1", new("\u017F"));
+        await DefineAsReleasedAsync(t.Tenant, "name", FieldKind.Text);
+        Assert.Equal("1", await KeysAsync(Open<First>(t.Tenant), "S"));
+        Assert.Equal(1, await t.Tenant.CountAsync(KeyRange.Prefix("~index/")));
+    }
+
+    [Fact]
+    public async Task A_number_in_hexadecimal_is_no_decimal_number()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await DefineAsReleasedAsync(t.Tenant, "value", FieldKind.Number);
+        var set = Open<Box<long>>(t.Tenant, Hex);
+        await set.PutAsync("one", new(1));
+        await set.PutAsync("many", new(480));
+        await Assert.ThrowsAsync<IndexNotReadyException>(() => KeysAsync(set, 480L));
+        await set.AddIndexAsync("n", ["Value"], new() { IgnoreCase = true });
+        Assert.Equal("many", await KeysAsync(set, 480L));
+    }
+
+    [Fact]
+    public async Task A_changed_default_needs_a_rebuild()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        var (old, next) = (Open<Box<int>>(t.RemoteTenant, Sparse), Open<Box<int?>>(t.Tenant, Sparse));
+        await old.AddIndexAsync("n", ["Value"], new() { Unique = true });
+        await old.PutAsync("1", new(0));
+        await Assert.ThrowsAsync<IndexNotReadyException>(() => next.AddIndexAsync("n", ["Value"], new() { Unique = true }));
+        await Assert.ThrowsAsync<InvalidOperationException>(async () => await next.PutAsync("2", new(null)));
+        Assert.Equal("1", await KeysAsync(old, 0));
+        await next.RebuildIndexAsync("n");
+        await next.PutAsync("2", new(null));
+        Assert.Equal("1 2", await KeysAsync(next, [null]));
+        await Assert.ThrowsAsync<IndexNotReadyException>(() => KeysAsync(old, 0));
+    }
+
+    [Fact]
+    public async Task A_put_that_its_own_type_would_not_find_is_refused()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        var home = new Place { City = "Oslo" };
+        await AssertRefusedAsync<IPayment>(new Wire("r"), "Reference", null);
+        await AssertRefusedAsync(new Third { Title = "a" }, "Upper", Sparse);
+        await AssertRefusedAsync(new Third { Office = home, Home = home }, "Home.City", Shared);
+
+        async Task AssertRefusedAsync<T>(T record, string property, JsonSerializerOptions? options)
+        {
+            var set = t.Tenant.Records($"{property}/", TypeOf<T>(options));
+            await set.AddIndexAsync("n", [property]);
+            await Assert.ThrowsAsync<InvalidOperationException>(async () => await set.PutAsync("1", record));
+        }
+    }
+
+    [Fact]
+    public async Task Lambdas_reach_derived_types_dictionaries_and_lists()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        using var declared = t.Node.Tenants.DeclareRecords("p/", TypeOf<IPayment>(), set => set
+            .Index("n", p => ((Card)p).Custom["a.b"], p => ((Card)p).Homes.Select(home => home.City), p => ((Card)p).Email));
+        var payments = t.Tenant.Records<IPayment>();
+        await payments.PutAsync("1", new Card("r", new() { ["a.b"] = 7, ["A.B"] = 8 }, [new("Oslo"), new("Rome")], "old", "new"));
+        await payments.PutAsync("2", new Wire("r"));
+        Assert.Equal("1", await KeysAsync(payments, 7, "Rome", "new"));
+        await payments.AddIndexAsync("names", ["Custom.c", "Homes[].City", "Email"]);
+        Assert.Equal(["custom.c", "homes[].city", "mail"], (await payments.ListIndexesAsync())[1].Properties);
+    }
+
+    private static JsonTypeInfo<T> TypeOf<T>(JsonSerializerOptions? options = null) =>
+        (JsonTypeInfo<T>)(options ?? JsonSerializerOptions.Web).GetTypeInfo(typeof(T));
+
+    private static RecordSet<T> Open<T>(Tenant tenant, JsonSerializerOptions? options = null) => tenant.Records("p/", TypeOf<T>(options));
+
+    private static async Task<string> KeysAsync<T>(RecordSet<T> set, params object?[] values) =>
+        string.Join(' ', await set.ScanAsync("n", IndexRange.Of(values)).Select(record => record.Key).ToListAsync());
+
+    private static async Task DefineAsReleasedAsync(Tenant tenant, string name, FieldKind kind, string ignoreCase = "true") =>
+        await tenant.PutAsync("~indexes/p/", $$"""
+            {"version":1,"nextId":2,"indexes":[{"id":1,"name":"n","fields":[{"path":["{{name}}"],"kind":{{(int)kind}},"anyCase":true,"omitted":null}],
+            "unique":false,"ignoreCase":{{ignoreCase}},"isReady":true}]}
+            """);
+
+    private sealed record First(string Name, Shade Shade = Shade.Red);
+
+    private sealed record Second(bool IsClosed = false, int Rank = 3)
+    {
+        public required string Name { get; init; }
+
+        public string Queue { get; init; } = "general";
+    }
+
+    private sealed class Third
+    {
+        public string? Title { get; set; }
+
+        public string? Name { get => null; set => Title ??= value; }
+
+        public string? Upper => Title?.ToUpperInvariant();
+
+        public Shade Shade { get; set; }
+
+        public Place? Office { get; set; }
+
+        public Place Home { get; set; } = new() { City = "Oslo" };
+    }
+
+    private sealed class Place
+    {
+        public string? City { get; set; }
+    }
+
+    private sealed record Box<T>(T Value);
+
+    private sealed record Card(
+        string Reference,
+        Dictionary<string, int> Custom,
+        List<Home> Homes,
+        [property: JsonPropertyName("email")] string OldEmail,
+        [property: JsonPropertyName("mail")] string Email) : IPayment;
+
+    private sealed record Wire([property: JsonPropertyName("wire_ref")] string Reference) : IPayment;
+
+    private sealed class HexConverter : JsonConverter<long>
+    {
+        public override long Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
+            Convert.ToInt64(reader.GetString(), 16);
+
+        public override void Write(Utf8JsonWriter writer, long value, JsonSerializerOptions options) =>
+            writer.WriteStringValue(value.ToString("x", CultureInfo.InvariantCulture));
+    }
+}
