@@ -47,6 +47,15 @@ internal sealed class Participant(uint group, IReadOnlyList<TransactionPart> par
     /// <summary>Length of the result, if the group has rejected its part because that exceeds its limit; otherwise 0.</summary>
     public int OversizedBytes => Math.Max(NeededBytes, CommandLink.NeededBytes(Result.Span));
 
+    /// <summary>The growth of the group's part, if the group has rejected it because of its <see cref="GrowthLimits"/>.</summary>
+    public NetGrowth? ReportedGrowth => Status == OperationStatus.Completed ? NetGrowth.FromResult(Result.Span) : null;
+
+    /// <summary>The operation of the whole transaction.</summary>
+    public Operation? Caller { get; init; }
+
+    /// <summary>True for each read of a read-only transaction but the first.</summary>
+    public bool IsLaterRead { get; set; }
+
     /// <summary>Explains an outcome that is neither accepted nor rejected.</summary>
     public Refusal UnknownReason =>
         Refusal ?? new(RefusalKind.NoLeader, $"group {group} was asked more than once and has forgotten its earlier answer");

@@ -80,6 +80,9 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     private Participant? _sharing;
     private int _sharingConflicts;
 
+    // Null until a quota has refused a vote.
+    private GrowthLimits? _growth;
+
     // The caller's operation is completed, or is submitted without this coordinator.
     private volatile bool _hasEnded;
 
@@ -157,6 +160,7 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
         _participants = [.. _parts.GroupBy(p => p.Route.Group).OrderBy(g => g.Key)
             .Select(g => new Participant(g.Key, [.. g], answered => Run(static (coordinator, p) => coordinator.OnAnswered(p), answered))
             {
+                Caller = caller,
                 Trace = caller.Trace,
                 HasDates = caller.HasDates,
                 PreferredDateShift = caller.PreferredDateShift,
@@ -332,6 +336,7 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
             participant.Command.Clear();
             participant.TryAddResultBytes = TryAddResultBytes;
             participant.AsksFirst = caller.NeedsResultLength && _passes == 1;
+            participant.IsLaterRead = _passes > 1 || participant != _participants[0];
             _hasEstimates |= participant.AsksFirst;
             ReadTransactionCommand.Encode(participant.Command, participant.ReadAt.Index, participant.ReadAt.Time, participant.Batches);
         }
@@ -418,11 +423,12 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     private void SendPrepares(VoteId[] votes)
     {
         var patience = (uint)Math.Clamp((caller.Deadline - executor.Now) / 1_000_000, 0, uint.MaxValue);
+        _growth?.Begin(votes.Select(static vote => vote.Group));
         foreach (var participant in _participants)
         {
             var vote = participant.Vote;
             PrepareTransactionCommand.Encode(participant.Command, votes[0], vote == votes[0] ? votes[1..] : [],
-                _isSequential && !IsOutOfOrder(participant), patience, participant.Batches);
+                _isSequential && !IsOutOfOrder(participant), patience, participant.Batches, _growth?.Of(vote.Group));
             var acknowledgedBelow = node.Sessions.AcknowledgedBelow(vote);
             CommandEnvelope.SetIdentity(participant.Command.WritableSpan, vote.Session, vote.Sequence, acknowledgedBelow);
             if (ResultLimitOf(participant) is > 0 and var limit)
@@ -454,11 +460,13 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
         var sharing = _sharing;
         var left = Interlocked.Decrement(ref _pendingAnswers);
         var isRoundOver = isSequential || left == 0 || (left == 1 && sharing is not null);
-        if (isRoundOver && left > 0 && _participants[..^left].TrueForAll(static p => p.HasAccepted))
+        if (isRoundOver && left > 0 && _participants[..^left].TrueForAll(p => p.HasAccepted || IsMeasured(p)))
             _participants[^left].Submit(executor, OperationKind.Write, caller.Deadline);
         else if (isRoundOver)
             OnAllAnswered();
     }
+
+    private bool IsMeasured(Participant participant) => _growth is { IsMeasuring: true } && participant.ReportedGrowth is not null;
 
     private void OnAllAnswered()
     {
@@ -479,7 +487,7 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
             return;
         }
 
-        var against = asked.Find(p => p.HasRejected);
+        var against = asked.Find(p => p.HasRejected && !IsMeasured(p)) ?? asked.Find(IsMeasured);
         if (against is null)
         {
             OnUnknown(asked);
@@ -489,6 +497,8 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
         RequestAbort(asked);
         if (against.Status == OperationStatus.Unavailable)
             Finish(OperationStatus.Unavailable, against.Refusal);
+        else if (against.ReportedGrowth is not null)
+            OnGrowthReported(asked);
         else if (against.OversizedBytes > 0)
             OnResultTooLong(asked);
         // An estimate counts all bytes that a read works on, and its result can be much shorter.
@@ -502,6 +512,35 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
             Finish(OperationStatus.Deferred, null);
         else
             OnRejected(against);
+    }
+
+    /// <summary>Nothing was changed. Tries again with other limits, unless the transaction adds to the quota that has refused it.</summary>
+    private void OnGrowthReported(List<Participant> asked)
+    {
+        if (_growth!.IsMeasuring && asked.Find(p => !IsMeasured(p)) is { } silent)
+        {
+            Finish(OperationStatus.Unavailable, silent.UnknownReason);
+        }
+        else if (_growth.TryUpdate(asked) && executor.Now < caller.Deadline)
+        {
+            SplitByPartition();
+        }
+        else
+        {
+            caller.Result.Write(_growth.Refusal);
+            Finish(OperationStatus.Completed, null);
+        }
+    }
+
+    /// <summary>Takes back the caller's result if it is a first refusal by a quota, for which other groups may make up.</summary>
+    private bool TryMeasureGrowth()
+    {
+        if (_growth is not null || _participants.Count == 1 || executor.FeatureLevel < PrepareTransactionCommand.GrowthLimitLevel
+            || (_growth = GrowthLimits.After(caller.Result.Span)) is null)
+            return false;
+        caller.Result.Clear();
+        SplitByPartition();
+        return true;
     }
 
     /// <summary>Nothing was changed. Tries again with other shares if the caller's limit suffices for all results.</summary>
@@ -608,7 +647,8 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
                     against.Parts[number].WriteFailure(failure, caller.Result);
                 else
                     caller.Result.Write(against.Result.Span);
-                Finish(OperationStatus.Completed, null);
+                if (number < 0 || isLate || !TryMeasureGrowth())
+                    Finish(OperationStatus.Completed, null);
                 break;
         }
     }

@@ -43,6 +43,7 @@ internal sealed class CommandContext : IDisposable
         Prepared = new PreparedTransactions(this, state, partitions);
         Tracker = new KeyTracker(Holds);
         Quota = new QuotaCheck(Staged, Holds, LargeCollections, Garbage);
+        TransactionQuota = new TransactionQuota(this);
         PartitionWriter = new PartitionWriter(this, Staged, partitions);
         Expired = new ExpiredRecords(this, Staged, partitions);
         CustomCall = new CustomCall(this);
@@ -65,6 +66,8 @@ internal sealed class CommandContext : IDisposable
     public SlicedState Work { get; }
 
     public QuotaCheck Quota { get; }
+
+    public TransactionQuota TransactionQuota { get; }
 
     public CommandReply Reply { get; }
 
@@ -204,6 +207,7 @@ internal sealed class CommandContext : IDisposable
         Garbage.Begin();
         Guards.Begin();
         Prepared.Begin();
+        TransactionQuota.Begin();
         SelectPartition(Partition.Own);
     }
 

@@ -32,6 +32,9 @@ internal sealed class LargeCollections(CommandContext context, StagedState state
     // An id that has a count or is garbage. Most elements follow their key's record, or another element of it.
     private (uint Partition, ulong Id)? _known;
 
+    /// <summary>Elements that the writes of keys have added, less those that they have removed. A rollback does not change the number.</summary>
+    public long AddedElements { get; private set; }
+
     /// <summary>Bytes of the names and values in a partition's large collections, without garbage.</summary>
     public long BytesOf(uint partition)
     {
@@ -89,6 +92,7 @@ internal sealed class LargeCollections(CommandContext context, StagedState state
             OnRestored(partition, key);
         if (had && !(has && before.Id == after.Id))
             AddKeys(partition, before.Id, -1);
+        AddedElements += after.Count - before.Count;
         if (after.Bytes != before.Bytes)
             Write(partition, [], _bytes[partition] = Math.Max(0, BytesOf(partition) + after.Bytes - before.Bytes));
         if (has)

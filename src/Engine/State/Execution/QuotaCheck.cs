@@ -20,6 +20,12 @@ internal sealed class QuotaCheck(StagedState state, KeyHolds holds, LargeCollect
     private bool _isReserved;
     private bool _isWaived;
 
+    /// <summary>True if a <see cref="TransactionQuota"/> judges the keys, bytes and elements after the last command.</summary>
+    public bool IsDeferred { get; set; }
+
+    /// <summary>True if a write was admitted only because the check is deferred.</summary>
+    public bool HasOverdraft { get; set; }
+
     /// <summary>True if a group of this feature level reports and reserves numbers of elements.</summary>
     public static bool CountsElements(int level) => level >= PartitionQuota.ElementsLevel;
 
@@ -34,10 +40,10 @@ internal sealed class QuotaCheck(StagedState state, KeyHolds holds, LargeCollect
     public bool Reserve(Partition partition, int keys, long bytes, long elements)
     {
         var quota = _isWaived ? default : partition.Quota;
-        if (quota.MaxBytes != 0 && UsedBytesOf(partition) is var used && !Fits(quota.MaxBytes, used, used + bytes))
-            return Refuse(QuotaKind.Bytes);
-        if (quota.MaxKeys != 0 && UsedKeysOf(partition) is var count && !Fits(quota.MaxKeys, count, count + keys))
-            return Refuse(QuotaKind.Keys);
+        if (quota.MaxBytes != 0 && UsedBytesOf(partition) is var used && !Fits(quota.MaxBytes, used, used + bytes) && !TryOverdraw(QuotaKind.Bytes))
+            return false;
+        if (quota.MaxKeys != 0 && UsedKeysOf(partition) is var count && !Fits(quota.MaxKeys, count, count + keys) && !TryOverdraw(QuotaKind.Keys))
+            return false;
         return _isReserved = quota.MaxElements == 0 || AdmitsElements(partition, elements);
     }
 
@@ -99,7 +105,7 @@ internal sealed class QuotaCheck(StagedState state, KeyHolds holds, LargeCollect
         var users = new Space(partition.Number, Keyspace.User);
         var valueLength = CollectionHead.BytesOf(kind, value);
         if (quota.MaxValueBytes != 0 && valueLength > quota.MaxValueBytes && !kind.HasElements() && valueLength > state.GetValueLength(users, key))
-            return Refuse(QuotaKind.ValueBytes);
+            return TryOverdraw(QuotaKind.ValueBytes);
         if (quota.MaxElements != 0 && CollectionHead.TryRead(kind, value, out var head))
         {
             CollectionHead.TryReadStored(state, users, key, out var before);
@@ -116,13 +122,25 @@ internal sealed class QuotaCheck(StagedState state, KeyHolds holds, LargeCollect
         if (CollectionHead.BytesOfStored(state, users, key, out _) is var replaced and >= 0)
             (keysAfter, bytesAfter) = (keysAfter - 1, bytesAfter - key.Length - replaced);
         if (!Fits(MaxBytesOf(quota), bytes, bytesAfter))
-            return Refuse(QuotaKind.Bytes);
-        return Fits(quota.MaxKeys, keys, keysAfter) || Refuse(QuotaKind.Keys);
+            return TryOverdraw(QuotaKind.Bytes);
+        return Fits(quota.MaxKeys, keys, keysAfter) || TryOverdraw(QuotaKind.Keys);
     }
 
     /// <summary>True if an element of a collection may get a value of this length. <see cref="Admits"/> checks the whole collection.</summary>
     public bool AdmitsElement(Partition partition, int length, int replaced) =>
-        _isWaived || Fits(partition.Quota.MaxValueBytes, replaced, length) || Refuse(QuotaKind.ValueBytes);
+        _isWaived || Fits(partition.Quota.MaxValueBytes, replaced, length) || TryOverdraw(QuotaKind.ValueBytes);
+
+    /// <summary>Returns numbers that change like the usage of a partition. Only their differences have a meaning.</summary>
+    public PartitionGrowth ReadCounters(Partition partition) => new(
+        partition.Number, partition.Quota.MaxKeys == 0 ? 0 : UsedKeysOf(partition), partition.Quota.MaxBytes == 0 ? 0 : UsedBytesOf(partition),
+        collections.AddedElements + state.AddedElements(partition.Number));
+
+    public long UsageOf(Partition partition, QuotaKind quota) => quota switch
+    {
+        QuotaKind.Bytes => UsedBytesOf(partition),
+        QuotaKind.Keys => UsedKeysOf(partition),
+        _ => garbage.CountLiveElements(partition.Number) + state.AddedElements(partition.Number) + holds.GrowthOf(partition.Number).Elements,
+    };
 
     /// <summary>Appends the exceeded quota and its limit to the result.</summary>
     public void WriteRefusal(PooledBuffer result, PartitionQuota quota)
@@ -139,7 +157,7 @@ internal sealed class QuotaCheck(StagedState state, KeyHolds holds, LargeCollect
     private static long Twice(long quota) => 2 * Math.Min(quota, long.MaxValue / 2);
 
     private bool AdmitsElements(Partition partition, long added) =>
-        added <= 0 || RoomForElements(partition, added) == added || Refuse(QuotaKind.Elements);
+        added <= 0 || RoomForElements(partition, added) == added || TryOverdraw(QuotaKind.Elements);
 
     private long MaxBytesOf(PartitionQuota quota) => _mayOverdraw ? Twice(quota.MaxBytes) : quota.MaxBytes;
 
@@ -148,8 +166,11 @@ internal sealed class QuotaCheck(StagedState state, KeyHolds holds, LargeCollect
     private long UsedBytesOf(Partition partition) =>
         state.DataBytes(new Space(partition.Number, Keyspace.User)) + collections.BytesOf(partition.Number) + holds.GrowthOf(partition.Number).Bytes;
 
-    private bool Refuse(QuotaKind quota)
+    /// <summary>Notes an exceeded quota. Returns true if the write is admitted for now.</summary>
+    private bool TryOverdraw(QuotaKind quota)
     {
+        if (IsDeferred && quota != QuotaKind.ValueBytes)
+            return HasOverdraft = true;
         _exceeded = quota;
         return false;
     }

@@ -144,7 +144,15 @@ public sealed class HashProperties
         private void RunBatch(bool allOrNothing)
         {
             var steps = Enumerable.Range(0, _random.Between(2, 5)).Select(_ => NextStep()).ToList();
+            var isUsageKnown = _prepared.Count == 0 && Usage().Number == _model.Count;
             var result = new CommandResult(_group.Apply(Partition, into => Encode(into, steps, allOrNothing)));
+            if (result.Status == ResultStatus.QuotaExceeded && isUsageKnown)
+            {
+                var after = _model with { };
+                steps.ForEach(step => step.Run(after));
+                Assert.True(after.Bytes > Math.Max(_quota, _model.Bytes), $"a batch to {after.Bytes} bytes is refused with a quota of {_quota}");
+            }
+
             _model = CompareBatch(steps, result) ?? _model;
         }
 

@@ -121,9 +121,29 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
         return true;
     }
 
-    void ICommand<BatchCommand>.Apply(CommandContext context) => Apply(context);
+    void ICommand<BatchCommand>.Apply(CommandContext context)
+    {
+        var start = context.Reply.Buffer.Length;
+        Apply(context, number: 0);
+        if (!context.TransactionQuota.HasOverdraft || context.TransactionQuota.Judge(default, out _) is not { } overdraft)
+            return;
+        context.Records.RollBack();
+        context.Reply.Buffer.SetLength(start);
+        WriteFailure(context, overdraft);
+    }
 
-    internal void Apply(CommandContext context)
+    /// <summary>Writes the same result as if the quota had refused the command at once.</summary>
+    internal static void WriteFailure(CommandContext context, TransactionQuota.Overdraft overdraft)
+    {
+        context.Reply.Write(ResultStatus.QuotaExceeded);
+        WriteFailure(context, false, overdraft.Command, 0);
+        context.Reply.Write(ResultStatus.QuotaExceeded);
+        context.Reply.Buffer.WriteByte((byte)overdraft.Quota);
+        context.Reply.Buffer.WriteInt64(overdraft.Share);
+    }
+
+    /// <summary>Applies one of the entry's batches. After the last one, the caller asks the <see cref="TransactionQuota"/>.</summary>
+    internal void Apply(CommandContext context, int number)
     {
         context.Work.Expect(ConditionCount + ((long)CommandCount * (context.MayWrite ? SlicedState.ChangeWork : 1)));
         var parts = Parts;
@@ -156,6 +176,7 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
         var start = context.Reply.Buffer.Length;
         context.Reply.Write(ResultStatus.Ok);
         context.Reply.Buffer.WriteUInt32(CommandCount);
+        var quota = context.TransactionQuota.TryBeginBatch(AllOrNothing) ? context.TransactionQuota : null;
         for (var i = 0u; i < CommandCount; i++)
         {
             TryReadCommand(ref parts, out var kind, out var body);
@@ -163,6 +184,7 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
                 return;
             var own = context.Reply.Buffer.Length;
             var status = Run(context, kind, body);
+            quota?.EndCommand(i);
             if (!context.Reply.CheckLength())
                 return;
             if (!(AllOrNothing || kind is CommandKind.Required or CommandKind.Expected or CommandKind.Custom) || !IsFailure(kind, status))
@@ -179,6 +201,7 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
             context.Reply.Buffer.Write(scratch.Span);
             return;
         }
+        quota?.EndBatch(number);
     }
 
     private static bool IsConditionMet(CommandContext context, ulong expected, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, out ulong found) =>

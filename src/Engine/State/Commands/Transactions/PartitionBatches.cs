@@ -3,6 +3,7 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.State.Transactions;
 
 namespace RaftKv.Engine.State.Commands.Transactions;
 
@@ -10,7 +11,7 @@ namespace RaftKv.Engine.State.Commands.Transactions;
 /// Batches for several partitions of one group, which are applied together or not at all. Encoded as their number (length), then
 /// for each the partition (4), a length (4) and the body of a <see cref="BatchCommand"/>.
 /// Result: Ok, then for each batch a length (4) and its result. If a batch fails: its status, its number from 0 (4), and its
-/// result. Moved if the group does not serve a partition.
+/// result. Moved if the group does not serve a partition. Beyond a limit for the growth: QuotaExceeded, 2^32 - 1 (4), <see cref="NetGrowth"/>.
 /// </summary>
 public readonly ref struct PartitionBatches
 {
@@ -85,7 +86,7 @@ public readonly ref struct PartitionBatches
     }
 
     /// <summary>Applies the batches and writes the result. Returns false if one fails; the others are then undone.</summary>
-    internal bool TryRun(CommandContext context)
+    internal bool TryRun(CommandContext context, in NetGrowth? limit = null)
     {
         var reader = Batches;
         context.Reply.Write(ResultStatus.Ok);
@@ -96,7 +97,7 @@ public readonly ref struct PartitionBatches
             context.Reply.Buffer.WriteUInt32(0);
             // No transaction may hold keys of a paused partition. Its coordinator tries again, as during a move.
             if (context.TrySelectPartition(partition) && !(context.Partition.IsPaused && context.Staged.IsActive))
-                batch.Apply(context);
+                batch.Apply(context, i);
             else
                 context.Reply.Write(ResultStatus.Moved);
             // The state machine undoes the command and writes the reason.
@@ -112,17 +113,39 @@ public readonly ref struct PartitionBatches
             BinaryPrimitives.WriteUInt32LittleEndian(context.Reply.Buffer.WritableSpan[start..], (uint)result.Length);
         }
 
-        return true;
+        return (limit is null && !context.TransactionQuota.HasOverdraft) || CheckGrowth(context, limit);
+    }
+
+    private static bool CheckGrowth(CommandContext context, NetGrowth? limit)
+    {
+        var overdraft = context.TransactionQuota.Judge(limit.GetValueOrDefault(), out var growth);
+        if (limit is { } given && Enumerable.Range(0, NetGrowth.Count).Any(quota => !growth.Keeps(given, quota)))
+        {
+            Fail(context, ResultStatus.QuotaExceeded, uint.MaxValue);
+            growth.Write(context.Reply.Buffer);
+            return false;
+        }
+
+        if (overdraft is not { } refused)
+            return !context.Meter.IsExceeded;
+        Fail(context, ResultStatus.QuotaExceeded, (uint)refused.Batch);
+        BatchCommand.WriteFailure(context, refused);
+        return false;
     }
 
     private static void Fail(CommandContext context, int number, byte[] result)
+    {
+        Fail(context, (ResultStatus)result[0], (uint)number);
+        context.Reply.Buffer.Write(result);
+    }
+
+    private static void Fail(CommandContext context, ResultStatus status, uint number)
     {
         // A query has changed nothing.
         if (context.Records.HasUndo)
             context.Records.RollBack();
         context.Reply.Buffer.Clear();
-        context.Reply.Write((ResultStatus)result[0]);
-        context.Reply.Buffer.WriteUInt32((uint)number);
-        context.Reply.Buffer.Write(result);
+        context.Reply.Write(status);
+        context.Reply.Buffer.WriteUInt32(number);
     }
 }

@@ -14,7 +14,8 @@ namespace RaftKv.Engine.State.Commands.Transactions;
 /// transactions that the session has acknowledged, because all their groups know the outcome.
 /// Result: <see cref="PartitionBatches"/>, with the revisions that the records have after the commit.
 /// Body: flags (1; bit 0: may wait for other transactions before it is proposed), timeout of the vote in milliseconds (4), the
-/// transaction (20), votes of the other groups, if this group is the home (number, 20 each), then <see cref="PartitionBatches"/>.
+/// transaction (20), votes of the other groups, if this group is the home (number, 20 each), [from level 6, with bit 1 of the flags:
+/// <see cref="GrowthLimit"/>], then <see cref="PartitionBatches"/>.
 /// </summary>
 public readonly ref struct PrepareTransactionCommand
 {
@@ -26,7 +27,9 @@ public readonly ref struct PrepareTransactionCommand
         ReadBatches = static body => TryRead(body, out var command) ? command.Batches : default,
     };
 
-    private const byte CanWaitFlag = 1;
+    public const int GrowthLimitLevel = TransactionQuota.Level;
+
+    private const byte CanWaitFlag = 1, GrowthLimitFlag = 2;
 
     private const int TimeoutOffset = CommandEnvelope.Size + 1;
 
@@ -35,18 +38,27 @@ public readonly ref struct PrepareTransactionCommand
     /// <summary>Votes of the other groups, if this group is the home; else empty.</summary>
     public IReadOnlyList<VoteId> Others { get; private init; }
 
+    /// <summary>The growth above which the group votes no. The other groups make up for it, so partitions may exceed their shares.</summary>
+    public NetGrowth? GrowthLimit { get; private init; }
+
     /// <summary>The group's part: encoded <see cref="PartitionBatches"/>.</summary>
     public ReadOnlySpan<byte> Batches { get; private init; }
 
     public static void Encode(PooledBuffer into, VoteId transaction, IReadOnlyList<VoteId> others, bool mayWait, uint timeout,
-        IReadOnlyList<(uint Partition, ReadOnlyMemory<byte> Batch)> batches)
+        IReadOnlyList<(uint Partition, ReadOnlyMemory<byte> Batch)> batches, NetGrowth? growthLimit = null)
     {
         var envelope = into.Length;
         into.WriteEnvelope(CommandKind.PrepareTransaction);
-        into.WriteByte(mayWait ? CanWaitFlag : (byte)0);
+        into.WriteByte((byte)((mayWait ? CanWaitFlag : 0) | (growthLimit is null ? 0 : GrowthLimitFlag)));
         into.WriteUInt32(timeout);
         transaction.Write(into);
         VoteId.WriteAll(into, others);
+        if (growthLimit is { } limit)
+        {
+            limit.Write(into);
+            CommandEnvelope.RequireLevel(into.WritableSpan[envelope..], GrowthLimitLevel);
+        }
+
         PartitionBatches.Write(into, envelope, batches);
     }
 
@@ -71,21 +83,25 @@ public readonly ref struct PrepareTransactionCommand
     {
         command = default;
         var reader = new ByteReader(body);
-        if (!reader.TryReadByte(out var flags) || flags > CanWaitFlag || !reader.TryReadUInt32(out _)
+        if (!reader.TryReadByte(out var flags) || flags > (CanWaitFlag | GrowthLimitFlag) || !reader.TryReadUInt32(out _)
             || !VoteId.TryRead(ref reader, out var transaction) || !VoteId.TryReadAll(ref reader, out var others))
             return false;
-        command = new PrepareTransactionCommand { Transaction = transaction, Others = others, Batches = reader.Rest };
+        var (hasLimit, limit) = ((flags & GrowthLimitFlag) != 0, default(NetGrowth));
+        if (hasLimit && !NetGrowth.TryRead(ref reader, out limit))
+            return false;
+        command = new() { Transaction = transaction, Others = others, GrowthLimit = hasLimit ? limit : null, Batches = reader.Rest };
         return true;
     }
 
     private static bool TryApply(CommandContext context, ReadOnlySpan<byte> body)
     {
         // Without a session the transaction could be prepared twice.
-        if (!TryRead(body, out var command) || !PartitionBatches.TryRead(command.Batches, out var batches) || context.Request.Session == 0)
+        if (!TryRead(body, out var command) || !PartitionBatches.TryRead(command.Batches, out var batches) || context.Request.Session == 0
+            || (command.GrowthLimit is not null && context.Level < GrowthLimitLevel))
             return false;
         context.Tracker.Begin();
         context.Staged.Begin(context.Prepared);
-        var hasSucceeded = batches.TryRun(context);
+        var hasSucceeded = batches.TryRun(context, command.GrowthLimit);
         context.Tracker.End();
         var (changes, growth) = context.Staged.End();
         if (hasSucceeded)
