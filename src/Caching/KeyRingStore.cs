@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Xml.Linq;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Caching;
 
@@ -116,7 +117,7 @@ internal sealed class KeyRingStore(Tenant tenant, Catalogue catalogue)
     private async Task<Dictionary<string, Stored<string>>> MergeAsync(
         List<(string Id, KeyEntry Stored)> copies, CancellationToken cancellationToken)
     {
-        while (true)
+        for (RetryDeadline? deadline = null; ;)
         {
             var records = new Dictionary<string, Stored<string>>(StringComparer.Ordinal);
             await foreach (var record in catalogue.ScanAsync(KeyOf(""), Catalogue.Text, cancellationToken).ConfigureAwait(false))
@@ -124,6 +125,8 @@ internal sealed class KeyRingStore(Tenant tenant, Catalogue catalogue)
             var missing = await FindMissingAsync(copies, records, cancellationToken).ConfigureAwait(false);
             if (missing.Count == 0)
                 return records;
+            deadline?.Check("other instances changed the key ring during each attempt to complete it");
+            deadline ??= new RetryDeadline(catalogue.Executor, catalogue.Timeout);
             foreach (var (id, text) in missing)
                 await SetRecordAsync(id, records.GetValueOrDefault(id)?.Revision ?? 0, text, cancellationToken).ConfigureAwait(false);
         }

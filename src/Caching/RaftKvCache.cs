@@ -174,7 +174,8 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     private async Task<bool> PutAsync(Put put, bool mayBlock, CancellationToken token)
     {
         var turn = mayBlock ? _synchronousTurn : _asynchronousTurn;
-        while (true)
+        var deadline = new RetryDeadline(tenant.Client.Executor, tenant.Client.Timeout);
+        for (var isRepeated = false; ; isRepeated = true)
         {
             var unansweredBefore = Volatile.Read(ref _unansweredTurns);
             try
@@ -183,6 +184,8 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
             }
             catch (QuotaExceededException e) when (CanMakeRoom(e, put.Key.Length + put.Record.Length))
             {
+                if (isRepeated)
+                    deadline.Check("the tenant is full, and the calls that make room for the cache get no answer");
                 // The calls that find the tenant full take turns. The first one makes room for the others.
                 var waiting = turn.WaitAsync(token);
                 // The pool soon replaces a thread that waits for a task, but not one that waits in the semaphore.

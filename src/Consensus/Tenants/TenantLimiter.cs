@@ -33,6 +33,9 @@ public sealed class TenantLimiter(string name, IClock clock)
     internal TimeSpan TimeUntilHalfFull => LimitsOperations
         ? TimeSpan.FromTicks((Volatile.Read(ref _fullAt) - clock.Now - (Second / 2)) / TimeSpan.NanosecondsPerTick) : TimeSpan.Zero;
 
+    /// <summary>Nanoseconds until the bucket has a token; zero or less if it has one.</summary>
+    internal long Debt => Volatile.Read(ref _fullAt) - clock.Now - Second;
+
     internal bool HasLimits => _limits is { Operations: > 0 } or { Connections: > 0 };
 
     internal bool IsFull => Volatile.Read(ref _fullAt) <= clock.Now;

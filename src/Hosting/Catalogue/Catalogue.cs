@@ -81,7 +81,9 @@ internal sealed class Catalogue(IOperationExecutor executor, TimeSpan timeout)
     public async Task<(T Value, ulong Revision)> UpdateAsync<T>(Func<CatalogueUpdate, Task<T>> prepare, CancellationToken cancellationToken)
     {
         var update = new CatalogueUpdate();
-        while (true)
+        var deadline = new RetryDeadline(Executor, Timeout);
+        OutcomeUnknownException? unknown = null;
+        for (var isRepeated = false; ; isRepeated = true)
         {
             var value = await prepare(update).ConfigureAwait(false);
             if (!update.HasWrites)
@@ -91,10 +93,17 @@ internal sealed class Catalogue(IOperationExecutor executor, TimeSpan timeout)
                 var outcome = await SendAsync(update, cancellationToken).ConfigureAwait(false);
                 if (outcome.Succeeded)
                     return (value, outcome.Revision);
+                if (unknown is not null && deadline.HasPassed)
+                    throw unknown;
+                if (isRepeated)
+                    deadline.Check("other calls changed the same records of the catalogue during each attempt");
                 update = update.NextAfter(outcome.FailedCondition);
             }
-            catch (OutcomeUnknownException) when (update.ShouldRetryUnknownOutcome)
+            // The first unknown outcome has used up the timeout, and only another attempt can settle it.
+            catch (OutcomeUnknownException e) when (update.ShouldRetryUnknownOutcome && (unknown is null || !deadline.HasPassed))
             {
+                if (unknown is null)
+                    (unknown, deadline) = (e, new RetryDeadline(Executor, Timeout));
                 update = new CatalogueUpdate();
             }
         }

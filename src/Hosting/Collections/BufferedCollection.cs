@@ -27,10 +27,9 @@ internal abstract class BufferedCollection(TenantTransaction transaction, byte[]
 
     public bool IsChanged => _commands.Count > 0;
 
-    protected TenantTransaction Transaction => transaction;
+    public bool IsCleared => _clearedAt >= 0;
 
-    /// <summary>True if the transaction has removed the key, so that later calls do not depend on the stored collection.</summary>
-    protected bool IsCleared => _clearedAt >= 0;
+    protected TenantTransaction Transaction => transaction;
 
     /// <summary>The commands on which the present elements depend.</summary>
     protected IEnumerable<Action<PooledBuffer>> EffectiveCommands => _commands.Skip(_clearedAt);
@@ -79,6 +78,7 @@ internal abstract class BufferedCollection(TenantTransaction transaction, byte[]
 
     protected virtual void Add(Action<PooledBuffer> command)
     {
+        transaction.OnCollectionWritten(key, clears: _clearedAt == _commands.Count);
         _commands.Add(command);
         _commit.Add((command, null));
     }

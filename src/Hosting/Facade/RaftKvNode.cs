@@ -133,6 +133,7 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
     public bool IsReady => Lifecycle.IsReady;
 
     /// <summary>Completes when the node is ready for the first time; never if the node stops or fails before.</summary>
+    /// <remarks>A host starts its node in <c>Run</c>. Code that awaits this task before that waits for ever.</remarks>
     public Task FirstReady => Lifecycle.FirstReady;
 
     /// <summary>

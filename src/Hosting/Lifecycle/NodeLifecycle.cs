@@ -92,6 +92,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     {
         lock (_gate)
         {
+            Parts.BeginStart();
             // Recovery can take long. On the thread pool, a stop can wait for this task.
             return _opening ??= Task.Run(() => OpenOnceAsync(loggers, cancellationToken), CancellationToken.None);
         }

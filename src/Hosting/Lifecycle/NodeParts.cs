@@ -132,6 +132,8 @@ internal sealed class NodeParts
     /// <summary>Executes encoded commands. Before the start, it keeps them until the node has started.</summary>
     public IOperationExecutor Executor => _link.FindNode() is { } open && !_starting.IsDisposed ? open.Runtime : _starting;
 
+    public void BeginStart() => _starting.HasStartBegun = true;
+
     /// <summary>Gives the parts access to the open node. Requests that wait go on waiting.</summary>
     public void Connect(OpenNode open) => _link.Connect(open);
 

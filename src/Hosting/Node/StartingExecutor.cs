@@ -13,7 +13,7 @@ namespace RaftKv.Hosting.Node;
 /// <remarks>Invariant: each operation is forwarded or ended exactly once: <c>EmbeddingTests</c>.</remarks>
 internal sealed class StartingExecutor : IOperationExecutor
 {
-    private const string Late = "the deadline of the request passed before the node had started";
+    private const string StartAdvice = "the host starts it in Run or StartAsync, so call it after that or from a hosted service";
 
     private static readonly TimeSpan SweepInterval = TimeSpan.FromMilliseconds(20);
 
@@ -35,6 +35,11 @@ internal sealed class StartingExecutor : IOperationExecutor
 
     /// <inheritdoc/>
     public bool IsDisposed => _isDisposed;
+
+    /// <summary>False until the host, or the application, starts the node.</summary>
+    public bool HasStartBegun { get; set; }
+
+    private string Late => "the deadline of the request passed before the node had started" + (HasStartBegun ? "" : $"; {StartAdvice}");
 
     /// <inheritdoc/>
     public bool IsLeaderReachable(uint group) => _node?.IsLeaderReachable(group) ?? false;

@@ -110,6 +110,7 @@ public sealed class TenantQueue<T>
     public async Task<QueueMessage<T>?> TryDequeueAsync(CancellationToken cancellationToken = default)
     {
         ThrowInTransaction();
+        var deadline = new RetryDeadline(_stored.Client.Executor, _stored.Client.Timeout);
         while ((await _stored.PeekAsync(isOfWorker: false, cancellationToken).ConfigureAwait(false)).Wait == 0)
         {
             var taking = _stored.TakeAsync(1);
@@ -123,6 +124,7 @@ public sealed class TenantQueue<T>
             if ((await taking.ConfigureAwait(false)).Deliveries is [var delivery]
                 && await TryReadAsync(delivery).ConfigureAwait(false) is { } message)
                 return message;
+            deadline.Check("each due message went to another worker or to the dead letters");
         }
 
         return null;

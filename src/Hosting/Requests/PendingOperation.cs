@@ -81,6 +81,11 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
 
     public bool IsFollowUp { get; set; }
 
+    public QuotaAdmission? Admission { get; set; }
+
+    /// <summary>Time after which the operation is submitted despite its <see cref="QuotaRefusal"/>; null if the refusal is final.</summary>
+    public TimeSpan? QuotaWait { get; set; }
+
     /// <summary>Kind of a single write that was wrapped into a batch, to add conditions; null if there is none.</summary>
     public CommandKind? Wrapped { get; set; }
 
@@ -155,7 +160,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
         }
 
         StartSpan();
-        if (QuotaRefusal is { } refusal)
+        if (QuotaRefusal is { } refusal && QuotaWait is null)
         {
             var refused = new QuotaExceededException(refusal) { Quota = TenantQuota.Operations };
             EndMeasurement();
@@ -177,7 +182,9 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
         Volatile.Write(ref _unawaited, Unread | (ushort)token);
         Volatile.Write(ref _unread, Unread | (ushort)token);
         _registration = cancellationToken.UnsafeRegister(static operation => ((PendingOperation<T>)operation!).Abandon(), this);
-        if (Kind == OperationKind.Write || !TryScanHere(executor))
+        if (QuotaWait is { } wait)
+            SubmitAfter(wait);
+        else if (Kind == OperationKind.Write || !TryScanHere(executor))
             executor.Submit(this);
         return new ValueTask<T>(this, token);
     }
@@ -265,6 +272,12 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
     /// <inheritdoc/>
     protected internal override void OnCompleted()
     {
+        if (Admission?.OnAnswer(this) is { } pause)
+        {
+            SubmitAfter(pause);
+            return;
+        }
+
         if (Kind == OperationKind.Write)
             HasRoomFor?.Invoke(Math.Max(NeededBytes, Result.Length));
         // The length of changes, and of a result from another node, is known only now. The caller's thread may come much later.
@@ -279,6 +292,22 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
         else
             ReleaseFetched();
         Release();
+    }
+
+    private void SubmitAfter(TimeSpan pause) =>
+        Client.Clock.DelayAsync(pause, _cancellation).ConfigureAwait(false).GetAwaiter().UnsafeOnCompleted(SubmitUnlessCancelled);
+
+    private void SubmitUnlessCancelled()
+    {
+        if (_cancellation.IsCancellationRequested)
+        {
+            Abandon();
+            Release();
+        }
+        else
+        {
+            Client.Executor.Submit(this);
+        }
     }
 
     /// <summary>Completes a tenant's scan on this thread. False for other commands, and if the shard must serve it.</summary>
@@ -357,7 +386,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
         Trim(Result);
         (Destination, HasRoomFor) = (null, null);
         About = default;
-        QuotaRefusal = null;
+        (QuotaRefusal, QuotaWait, Admission) = (null, null, null);
         Limiter = null;
         IsFollowUp = false;
         Wrapped = null;

@@ -11,17 +11,21 @@ internal static class QuotaPages
     /// <param name="client">The tenant's client.</param>
     /// <param name="isLater">True to wait for the quota.</param>
     /// <param name="send">Sends the request. It is called again after each refusal.</param>
-    /// <param name="limit">Time after which a refusal is thrown; null for none. At a small quota, one long page outlasts the usual timeout.</param>
+    /// <param name="limit">Time after which a refusal is thrown. With null, the page goes on as debt after the client's timeout, or after the
+    /// present debt if that is longer: at a small quota, one long page outlasts the usual timeout.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     public static async ValueTask<T> SendPageAsync<T>(
         this TenantClient client, bool isLater, Func<ValueTask<T>> send, TimeSpan? limit, CancellationToken cancellationToken)
     {
+        if (!isLater || client.Admission is not null || QuotaAdmission.Overdue is not null)
+            return await send().ConfigureAwait(false);
         var clock = client.Clock;
         var began = clock.GetTimestamp();
         var longest = limit / 4 is { } part && part < LongestPause ? part : LongestPause;
         // The other half stays for the tenant's other calls, which do not wait.
-        var pause = isLater && client.Limiter is { } limiter ? limiter.TimeUntilHalfFull : TimeSpan.Zero;
-        while (true)
+        var pause = client.Limiter?.TimeUntilHalfFull ?? TimeSpan.Zero;
+        var patience = pause > client.Timeout ? pause : client.Timeout;
+        do
         {
             if (pause > TimeSpan.Zero)
                 await clock.DelayAsync(pause < longest ? pause : longest, cancellationToken).ConfigureAwait(false);
@@ -30,10 +34,12 @@ internal static class QuotaPages
                 return await send().ConfigureAwait(false);
             }
             catch (QuotaExceededException e) when (
-                isLater && Obstacles.Of(e) == Obstacle.Throttled && (limit is null || clock.GetElapsedTime(began) + longest < limit))
+                Obstacles.Of(e) == Obstacle.Throttled && (limit is null || clock.GetElapsedTime(began) + longest < limit))
             {
                 pause = (LongestPause / 2) + ClientClock.Jitter(LongestPause / 2);
             }
         }
+        while (limit is not null || clock.GetElapsedTime(began) + longest < patience);
+        return await QuotaAdmission.OverdrawAsync(send).ConfigureAwait(false);
     }
 }

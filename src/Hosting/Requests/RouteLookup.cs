@@ -11,8 +11,10 @@ internal static class RouteLookup
     public static async ValueTask<KeyLayout> FindLayoutAsync(this TenantClient client, ReadOptions options, CancellationToken cancellationToken)
     {
         KeyLayout? layout;
-        while ((layout = client.Keys.Layout) is null)
+        for (RetryDeadline? deadline = null; (layout = client.Keys.Layout) is null;)
         {
+            deadline?.Check("the partitions of the tenant could not be read from the catalogue", UnavailableCause.NoLeader);
+            deadline ??= new RetryDeadline(client.Executor, options.Timeout ?? client.Timeout);
             // Unlike a mere look-up, a read waits for a tenant that is being created, and fails as any other request would.
             var operation = client.RentWithoutQuota<bool>(TenantChecks.Kind(options.Consistency), options.Timeout);
             operation.Address(client.Keys, client.Keys.HashOf([]));

@@ -43,6 +43,9 @@ internal sealed class TenantClient(
     /// <summary>True if a later page of a listing would wait for the quota now.</summary>
     public bool IsPaced => limiter?.TimeUntilHalfFull > TimeSpan.Zero;
 
+    /// <summary>Null unless the client serves one call: see <see cref="AdmitOnce"/>.</summary>
+    public QuotaAdmission? Admission { get; private init; }
+
     /// <summary>Keeps the tenant's limits up to date while this object is in use.</summary>
     public object? LimiterUser { get; init; }
 
@@ -108,6 +111,18 @@ internal sealed class TenantClient(
             _parent = this,
         };
 
+    /// <summary>Returns a pinned client for one call of several requests. They wait for the quota in the first half of the timeout.</summary>
+    public TenantClient AdmitOnce(TimeSpan? ownTimeout) => limiter is null || Admission is not null || !(limiter.LimitsOperations || Context.IsRemote)
+        ? Pin()
+        : new(_executor, Pin().Keys, limits, timeout, limiter, Context)
+        {
+            LimiterUser = LimiterUser,
+            Creation = Creation,
+            ReserveResult = ReserveResult,
+            Admission = new QuotaAdmission(_executor.Now + (TenantChecks.Nanoseconds(ownTimeout, timeout) / 2)),
+            _parent = _parent ?? this,
+        };
+
     /// <summary>Returns a pinned client for reads whose results need memory. Without room, a read is unavailable.</summary>
     public TenantClient WithResultMemory(Func<Func<int, bool>> reserve) =>
         new(_executor, Pin().Keys, limits, timeout, limiter, Context) { LimiterUser = LimiterUser, Creation = Creation, ReserveResult = reserve };
@@ -156,7 +171,7 @@ internal sealed class TenantClient(
         operation.QuotaRefusal = continues ? null : limiter.OperationRefusal;
         if (Context.Metrics is { MeasuresCalls: true } metrics)
             operation.BeginMeasurement(metrics, limiter.Name);
-        if (operation.QuotaRefusal is not null)
+        if (!continues && (operation.QuotaRefusal is not null || Admission is not null || Context.IsRemote) && !TryAdmit(operation))
             return operation;
         if (!continues)
             limiter.CountOperations();
@@ -218,7 +233,7 @@ internal sealed class TenantClient(
                 await gate.WaitAsync(IsDecided, left, cancellationToken).ConfigureAwait(false);
             // RunAsync refuses the operation of a disposed node.
             if (!_executor.IsDisposed && findObstacle() is { } obstacle)
-                throw new UnavailableException(UnavailableCause.Maintenance, obstacle);
+                throw DescribeObstacle(obstacle, Level is not null && isTemporary());
             await earlier.WaitAsync(cancellationToken).ConfigureAwait(false);
         }
         catch
@@ -259,6 +274,15 @@ internal sealed class TenantClient(
     /// <param name="pause">Time before the service's next request.</param>
     public bool ReportProblem(string service, string reason, TimeSpan pause) =>
         Context.Problems.Report($"{service} of tenant {Name}", reason, pause + timeout);
+
+    /// <summary>An obstacle that would pass by itself stays while the node has not started, or the catalogue has no leader.</summary>
+    private UnavailableException DescribeObstacle(string obstacle, bool isTemporary) =>
+        isTemporary && PartitionRoute.Catalogue.Group is var group && !_executor.IsLeaderReachable(group)
+            ? new(UnavailableCause.NoLeader, $"Group {group} does not answer: {_executor.DescribeSilence(group)}. {obstacle}")
+            : new(UnavailableCause.Maintenance, obstacle);
+
+    private bool TryAdmit<T>(PendingOperation<T> operation) =>
+        (Admission ?? QuotaAdmission.Overdue)?.TryAdmit(operation) ?? operation.QuotaRefusal is null;
 
     // A method of its own, so that the usual path allocates no closure.
     private ValueTask<T> RunWhenRaisedAsync<T>(

@@ -14,7 +14,7 @@ internal sealed class PendingChanges(Catalogue catalogue, GroupRequests requests
     {
         var key = TenantRecord.KeyOf(change.Tenant);
         ulong? sentRevision = null;
-        for (var until = requests.Deadline; ;)
+        for (var (until, conflicts) = (requests.Deadline, 0); ;)
         {
             var note = await catalogue.ReadAsync(change.Key, TenantChange.Read, cancellationToken).ConfigureAwait(false);
             var entry = await catalogue.ReadTenantAsync(change.Tenant, cancellationToken).ConfigureAwait(false);
@@ -51,6 +51,10 @@ internal sealed class PendingChanges(Catalogue catalogue, GroupRequests requests
             var update = new CatalogueUpdate().Require(change.Key, note.Revision).Require(key, revision).Delete(change.Key);
             if (await catalogue.TryWriteAsync(update, cancellationToken).ConfigureAwait(false) != 0)
                 return;
+            // The first conflict is usually another node that has completed the change.
+            if (++conflicts > 1 && catalogue.Executor.Now >= until)
+                throw new UnavailableException(
+                    UnavailableCause.Overloaded, $"Other calls keep changing tenant {change.Tenant}. The change takes effect later.");
         }
     }
 

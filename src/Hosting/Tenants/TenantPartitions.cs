@@ -34,6 +34,7 @@ internal sealed class TenantPartitions(Catalogue catalogue, GroupRequests reques
     /// <summary>Waits until this node's ring matches the groups in the catalogue. Returns the ring and the revision of the groups.</summary>
     public async Task<(HashRing Ring, ulong Revision)> CurrentRingAsync(CancellationToken cancellationToken)
     {
+        var deadline = new RetryDeadline(catalogue.Executor, catalogue.Timeout);
         while (true)
         {
             var entry = await catalogue.ReadAsync(CatalogueKeys.Groups, GroupMap.Read, cancellationToken).ConfigureAwait(false);
@@ -44,6 +45,7 @@ internal sealed class TenantPartitions(Catalogue catalogue, GroupRequests reques
                     UnavailableCause.Fault, "All groups that accept partitions were given up. Add one with 'raftkv group add'.");
             }
 
+            deadline.Check("this node has not learned the latest change of the groups", UnavailableCause.Maintenance);
             await catalogue.Clock.DelayAsync(Catalogue.PollInterval, cancellationToken).ConfigureAwait(false);
         }
     }

@@ -44,7 +44,7 @@ internal static class BatchRequests
                 "The second batch has conditions: only the first batch can have them.", nameof(otherwise));
         if (batch.IsFor(client.Keys) && batch.IsEmpty())
             return new TransactionResult(true, -1, []);
-        client = client.Pin();
+        client = client.AdmitOnce(options.Timeout);
         using var retry = new TransactionRetry(client, TenantChecks.Nanoseconds(options.Timeout, client.Timeout));
         while (true)
         {
@@ -114,8 +114,8 @@ internal static class BatchRequests
         {
             batch.CopyTo(operation.Command);
             // The request has counted as one operation, also if the batch has only conditions.
-            if (operation.QuotaRefusal is null && batch.Count > 1)
-                client.Limiter?.CountOperations(batch.Count - 1);
+            if (batch.Count > 1)
+                operation.Limiter?.CountOperations(batch.Count - 1);
             batch.Address(operation, client.Keys);
         }
         catch

@@ -10,6 +10,9 @@ internal interface IBufferedCollection
     /// <summary>True if there are writes for the commit.</summary>
     bool IsChanged { get; }
 
+    /// <summary>True if the transaction has removed the key, so that later calls do not depend on the stored collection.</summary>
+    bool IsCleared { get; }
+
     /// <summary>Returns whether the collection has elements after its writes. The caller has marked the transaction as in use.</summary>
     ValueTask<bool> ExistsAsync();
 

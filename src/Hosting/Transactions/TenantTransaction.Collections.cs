@@ -80,8 +80,9 @@ public sealed partial class TenantTransaction
             throw FailedQuery;
         }
 
-        if (_writes.Remove(key))
+        if (_writes.ContainsKey(key))
             collection.Delete();
+        _writes.Remove(key);
         if (held != default)
             _locks.Add(held);
         return new Call(this);
@@ -144,6 +145,7 @@ public sealed partial class TenantTransaction
         // The loop repeats if the collection or the lock is gone before its header is read.
         while (revision == 0)
         {
+            _retry.ThrowIfRunIsOver();
             _ownReads++;
             try
             {

@@ -81,7 +81,7 @@ public sealed partial class TenantTransaction
     {
         Enter();
         using var call = new Call(this);
-        _ownKeys ??= new(_writes.Keys.Concat(_collections.Keys), KeyComparer.Instance);
+        _ownKeys ??= new(_writes.Keys.Concat(_collections.Keys).Concat(FilledKeys), KeyComparer.Instance);
         if ((_ranges ??= []).TryGetValue(query, out var read))
             return read;
         CountRead(query.Range.From.Length + query.Range.End.Length, 0);
@@ -142,6 +142,8 @@ public sealed partial class TenantTransaction
     /// <summary>Returns the record that a scan lists for a key; null if it lists none.</summary>
     private async ValueTask<Entry?> ApplyOwnWritesAsync(RangeQuery query, ReadOnlyMemory<byte> key, Entry? stored)
     {
+        if (FindFilled(key) is { } filled)
+            return query.HasCollections ? filled : null;
         if (_writes.TryGetValue(key, out var written))
             return written.Value is { } value ? new Entry(query.Detail == RangeDetail.Values ? value : default, 0, null) : null;
         if (!_collections.TryGetValue(key, out var collection) || !collection.IsChanged)

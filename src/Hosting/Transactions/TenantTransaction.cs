@@ -23,6 +23,9 @@ public sealed partial class TenantTransaction
     /// <summary>Maximum overhead of a key or a record in a command or a result, in bytes.</summary>
     private const int Overhead = 64;
 
+    /// <summary>Reading the clock takes longer than a buffered call.</summary>
+    private const int CallsPerTimeCheck = 32;
+
     private readonly TenantClient _client;
     private readonly CommandLimits _limits;
     private readonly Dictionary<ReadOnlyMemory<byte>, Entry?> _reads = new(KeyComparer.Instance);
@@ -37,6 +40,7 @@ public sealed partial class TenantTransaction
     private long _readBytes;
     private long _commandBytes;
     private int _state;
+    private uint _calls;
 
     internal TenantTransaction(
         TenantClient client,
@@ -51,7 +55,7 @@ public sealed partial class TenantTransaction
 
     internal IReadOnlyDictionary<ReadOnlyMemory<byte>, BufferedWrite> Writes => _writes;
 
-    internal bool HasWrites => _writes.Count > 0 || _queueCommands is not null || Collections.Any(collection => collection.IsChanged);
+    internal bool HasWrites => _writes.Count > 0 || QueueCommandCount > 0 || Collections.Any(collection => collection.IsChanged);
 
     /// <summary>Number of reads that a <see cref="TransactionSnapshot"/> repeats.</summary>
     internal int ReadCount => _reads.Count + _queries.Count + Ranges.Count();
@@ -68,6 +72,9 @@ public sealed partial class TenantTransaction
         Ranges = [.. Ranges.Select(static read => read.Query.Range)],
         Writes = [.. _writes.Keys, .. _collections.Where(static pair => pair.Value.IsChanged).Select(static pair => pair.Key)],
     };
+
+    /// <summary>True while a call, such as a read, is under way.</summary>
+    internal bool IsInUse => Volatile.Read(ref _state) == InUse;
 
     /// <summary>True if the delegate has ended.</summary>
     internal bool HasEnded => Volatile.Read(ref _state) == Ended;
@@ -183,6 +190,7 @@ public sealed partial class TenantTransaction
                 _ownKeys?.Add(key);
             }
 
+            OnKeyWritten(key, replaces: true);
             // The cast keeps null: a null array would become an empty value.
             _writes[key] = new BufferedWrite(value is { } bytes ? bytes.ToArray() : default(ReadOnlyMemory<byte>?), options);
         }
@@ -212,6 +220,12 @@ public sealed partial class TenantTransaction
 
     private void Enter()
     {
+        if (++_calls % CallsPerTimeCheck == 0 && !HasEnded)
+        {
+            _cancellation.ThrowIfCancellationRequested();
+            _retry.ThrowIfRunIsOver();
+        }
+
         switch (Interlocked.CompareExchange(ref _state, InUse, Free))
         {
             case InUse:

@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Hosting.Requests;
@@ -45,15 +46,39 @@ internal sealed class TransactionRetry(TenantClient client, long nanoseconds) : 
         - TimeSpan.FromTicks(Math.Min(Timeout.Ticks / 20, 250 * TimeSpan.TicksPerMillisecond));
 
     /// <summary>
-    /// Maximum time of one run of a delegate: the timeout of the transaction, but at least 1 s, because the first run
+    /// Maximum time of all runs of a delegate: the timeout of the transaction, but at least 1 s, because the first run
     /// includes the compilation of the code.
     /// </summary>
     public TimeSpan LongestRun => TimeSpan.FromTicks(Math.Clamp(Timeout.Ticks, TimeSpan.TicksPerSecond, LongestTimer.Ticks));
+
+    /// <summary>The rest of <see cref="LongestRun"/>; zero if it is over.</summary>
+    public TimeSpan LeftForRun => TimeSpan.FromTicks(Math.Max(0, (LongestRun - Elapsed).Ticks));
 
     /// <summary>True after the first failed attempt.</summary>
     public bool HasConflicted => _conflicts > 0;
 
     private TimeSpan Timeout => TimeSpan.FromTicks(nanoseconds / TimeSpan.NanosecondsPerTick);
+
+    /// <summary>Ends a delegate that goes on after its time. No timer can do that if its reads never have to wait.</summary>
+    public void ThrowIfRunIsOver()
+    {
+        if (LeftForRun == TimeSpan.Zero)
+            throw DescribeTimeout();
+    }
+
+    /// <summary>Returns the exception for a delegate that has not ended in time. It may wait for a request that has a later deadline.</summary>
+    public Exception DescribeTimeout()
+    {
+        foreach (var route in Enumerable.Range(0, client.Keys.Partitions).Select(client.Keys.RouteOfPartition))
+        {
+            var group = (route == PartitionRoute.Unknown ? PartitionRoute.Catalogue : route).Group;
+            if (!client.Executor.IsLeaderReachable(group) && !client.Executor.IsGivenUp(group) && client.Executor.DescribeSilence(group) is var why)
+                return why.ToException($"Group {group} could not serve the transaction, which had no effect: {why}.");
+        }
+
+        return HasConflicted ? new TransactionConflictException(_changedKey, _conflicts + 1, Elapsed) : new UnavailableException(
+            UnavailableCause.Other, "The delegate of the transaction did not end within the timeout of the transaction. Nothing was changed.");
+    }
 
     /// <summary>Completes the batch of an attempt, which must be sent at once.</summary>
     /// <exception cref="TransactionConflictException">Earlier attempts have left no time for the commit.</exception>
@@ -70,7 +95,7 @@ internal sealed class TransactionRetry(TenantClient client, long nanoseconds) : 
         if (LeftUntilCommit <= TimeSpan.Zero && (HasConflicted || LongestRun <= Timeout))
         {
             throw HasConflicted ? new TransactionConflictException(_changedKey, _conflicts + 1, Elapsed) : new UnavailableException(
-                UnavailableCause.Other, "The delegate of the transaction has left too little of the timeout for the commit. Nothing was changed.");
+                UnavailableCause.Other, "The delegate and its reads have left too little of the timeout for the commit. Nothing was changed.");
         }
 
         _commitBegan = Elapsed;

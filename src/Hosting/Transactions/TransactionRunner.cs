@@ -12,6 +12,9 @@ namespace RaftKv.Hosting.Transactions;
 /// <summary>Runs the delegate of an interactive transaction until its reads are current, and commits its writes.</summary>
 internal static class TransactionRunner
 {
+    /// <summary>A read has the deadline of its transaction, and fails a moment later. Its exception has the true cause.</summary>
+    private static readonly TimeSpan ReadGrace = TimeSpan.FromMilliseconds(250);
+
     /// <summary>Transaction whose delegate the current code runs in.</summary>
     private static readonly AsyncLocal<TenantTransaction?> s_current = new();
 
@@ -24,8 +27,9 @@ internal static class TransactionRunner
         ArgumentNullException.ThrowIfNull(action);
         if (s_current.Value is { HasEnded: false })
             throw new InvalidOperationException(
-                "Transactions cannot be nested: the inner one would take effect even if the outer one failed. Use the delegate's own transaction.");
-        client = client.Pin();
+                "Transactions cannot be nested: the inner one would take effect even if the outer one failed. Use the delegate's own transaction. "
+                + "Each write of a record set is a transaction, so call it as records.In(tx).PutAsync(...).");
+        client = client.AdmitOnce(options.Timeout);
         using var retry = new TransactionRetry(client, TenantChecks.Nanoseconds(options.Timeout, client.Timeout));
         TransactionSnapshot? snapshot = null;
         while (true)
@@ -155,13 +159,14 @@ internal static class TransactionRunner
         try
         {
             var running = action(transaction) ?? throw new InvalidOperationException("The delegate of the transaction returned no task.");
-            await ((Task)running).WaitAsync(retry.LongestRun, retry.Clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await ((Task)running).WaitAsync(retry.LeftForRun, retry.Clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!running.IsCompleted && transaction.IsInUse)
+                await ((Task)running).WaitAsync(ReadGrace, retry.Clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (!running.IsCompleted)
             {
                 // The delegate may never end. From here on, the transaction refuses its calls.
                 cancellationToken.ThrowIfCancellationRequested();
-                throw new UnavailableException(UnavailableCause.Other,
-                    "The delegate of the transaction did not end within the timeout of the transaction. Nothing was changed.");
+                throw retry.DescribeTimeout();
             }
 
             result = await running.ConfigureAwait(false);
@@ -198,7 +203,7 @@ internal static class TransactionRunner
             range.AddTo(batch, listsChanges: false);
         foreach (var collection in transaction.Collections)
             collection.AddConditions(batch);
-        transaction.AddQueueCommands(batch);
+        transaction.AddQueueCommands(batch, followWrites: false);
         foreach (var collection in transaction.Collections)
             collection.AddWrites(batch);
         foreach (var (key, write) in transaction.Writes)
@@ -209,6 +214,7 @@ internal static class TransactionRunner
                 batch.Delete(key);
         }
 
+        transaction.AddQueueCommands(batch, followWrites: true);
         retry.BeginCommit(batch);
         try
         {

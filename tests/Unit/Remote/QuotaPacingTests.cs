@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
@@ -18,7 +19,8 @@ public sealed class QuotaPacingTests : IAsyncLifetime
 
     private RaftKvNode Node => _cluster.Nodes[0].Node;
 
-    public async Task InitializeAsync() => _cluster = await TestCluster.StartAsync(1, o => o.RequestTimeout = Wait.Patience);
+    public async Task InitializeAsync() =>
+        _cluster = await TestCluster.StartAsync(1, o => (o.RequestTimeout, o.Groups) = (Wait.Patience, 3));
 
     public async Task DisposeAsync() => await _cluster.DisposeAsync();
 
@@ -95,6 +97,65 @@ public sealed class QuotaPacingTests : IAsyncLifetime
         });
     }
 
+    [Theory]
+    [InlineData("node", 1)]
+    [InlineData("node", 4)]
+    [InlineData("administrator", 1)]
+    [InlineData("administrator", 4)]
+    [InlineData("tenant", 1)]
+    [InlineData("tenant", 4)]
+    public async Task A_transaction_is_admitted_once_and_slows_down(string way, int partitions)
+    {
+        var tenant = await CreateAsync(way, partitions);
+        var (limiter, options) = (await LimitAsync(100), new RequestOptions { Timeout = TimeSpan.FromSeconds(20) });
+        foreach (var writes in new[] { false, true })
+        {
+            await Wait.UntilAsync(() => limiter.IsFull);
+            var began = Ambient.Time.GetTimestamp();
+            await tenant.TransactAsync(async tx =>
+            {
+                await tx.GetManyAsync(Enumerable.Range(0, 150).Select(i => $"m{i}"));
+                for (var i = 0; i < 200; i++)
+                    await tx.GetAsync($"k{i}");
+                if (writes)
+                    Assert.True(await tenant.Queue("q").In(tx).EnqueueAsync("v", new() { Id = "id" }));
+            }, options);
+            Assert.InRange(Ambient.Time.GetElapsedTime(began).TotalSeconds, 1, 15);
+        }
+
+        limiter.CountOperations(200);
+        await Assert.ThrowsAsync<QuotaExceededException>(() => tenant.UpdateAsync("k", _ => "v"));
+        await LimitAsync(1_000);
+        Assert.Equal(1, await tenant.Queue("q").CountAsync());
+    }
+
+    [Theory]
+    [MemberData(nameof(Ways))]
+    public async Task A_transaction_goes_on_as_debt_unless_the_node_cannot_trust_it(string way)
+    {
+        var (tenant, limiter) = (await CreateAsync(way), await LimitAsync(100));
+        var failure = await Record.ExceptionAsync(() => tenant.TransactAsync(async tx =>
+        {
+            await tx.GetAsync("a");
+            limiter.CountOperations(1_000);
+            tx.Put("b", $"{await tx.GetAsync("b")}");
+        }, new() { Timeout = TimeSpan.FromSeconds(2) }));
+        Assert.Equal(way == "tenant" ? typeof(QuotaExceededException) : null, failure?.GetType());
+    }
+
+    [Theory]
+    [MemberData(nameof(Ways))]
+    public async Task A_later_page_ends_although_other_callers_keep_the_quota_empty(string way)
+    {
+        var tenant = await CreateAsync(way);
+        await Hosting.RangeTests.FillAsync(tenant, "k", 15);
+        var (scan, limiter) = (await BeginAsync(tenant.ScanAsync("k", new ScanOptions { PageSize = 10 })), await LimitAsync(100));
+        limiter.CountOperations(300);
+        await using var others = Ambient.Time.CreateTimer(_ => limiter.CountOperations(100), null, TimeSpan.Zero, TimeSpan.FromSeconds(1));
+        var failure = await Record.ExceptionAsync(() => scan().WaitAsync(3 * tenant.Client.Timeout, Ambient.Time));
+        Assert.Equal(way == "tenant" ? typeof(QuotaExceededException) : null, failure?.GetType());
+    }
+
     [Fact]
     public async Task Beyond_their_pace_peeks_wait_and_empty_takes_count()
     {
@@ -123,9 +184,9 @@ public sealed class QuotaPacingTests : IAsyncLifetime
         };
     }
 
-    private async Task<Tenant> CreateAsync(string way)
+    private async Task<Tenant> CreateAsync(string way, int partitions = 1)
     {
-        var own = await Node.Tenants.CreateAsync("a");
+        var own = await Node.Tenants.CreateAsync("a", new() { Partitions = partitions });
         var token = way == "tenant" ? await Node.Tenants.CreateTokenAsync("a") : null;
         return way == "node" ? own : _cluster.CreateClient(o => (o.Tenant, o.Token) = ("a", token)).Tenant;
     }

@@ -13,6 +13,9 @@ internal sealed class NodeCall(RequestType type, ClientClock clock) : Operation,
     /// <summary>The votes of a transaction's latest attempt. Without them, it cannot have had an effect.</summary>
     public List<AnnouncedVote>? Votes { get; set; }
 
+    /// <inheritdoc cref="IQuotaUse.IsFollowUp"/>
+    public bool IsFollowUp { get; init; }
+
     public Task Ended => _ended.Task;
 
     public void Execute() => _ended.SetResult();

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine;
 using RaftKv.Engine.State.Encoding;
@@ -66,7 +67,7 @@ internal sealed class NodeConnection(NodeConnections all, IFrameChannel channel,
             Id = request.Id,
             Type = (operation as NodeCall)?.Type ?? (RequestType)operation.Kind,
             HasDates = operation.HasDates && !request.IsProbed,
-            IsFollowUp = operation is Requests.IQuotaUse { IsFollowUp: true } || request.Queue?.Kind == TrafficKind.Renewal,
+            IsFollowUp = IsFollowUp(operation) || request.Queue?.Kind == TrafficKind.Renewal,
             TimeoutMilliseconds = uint.CreateSaturating(((operation.Deadline - now) / 1_000_000) + 1),
             Group = operation.Group,
             Tenant = request.Tenant,
@@ -175,4 +176,11 @@ internal sealed class NodeConnection(NodeConnections all, IFrameChannel channel,
         IsLeaderless = _ticks - _leaderReportedAt >= LeaderlessTicks;
         all.OnStatus(this);
     }
+
+    private static bool IsFollowUp(Operation operation) => operation switch
+    {
+        Participant { Caller: Requests.IQuotaUse { Admission: not null } caller } part => caller.IsFollowUp || part.IsLaterRead,
+        NodeCall call => call.IsFollowUp,
+        _ => operation is Requests.IQuotaUse { IsFollowUp: true },
+    };
 }

@@ -24,16 +24,18 @@ internal sealed class RemoteTenantOperations(RemoteExecutor executor, Catalogue 
     {
         ArgumentNullException.ThrowIfNull(change);
         var tenant = new PinnedRecord(catalogue, TenantRules.CheckName(name));
-        DirectoryCall call;
-        do
+        var deadline = new RetryDeadline(executor, catalogue.Timeout);
+        while (true)
         {
             var (record, _) = await tenant.GetAsync(cancellationToken).ConfigureAwait(false);
             var present = TenantRules.SettingsOf(record);
-            call = new(DirectoryCall.Change, name) { Expected = present, Settings = change(present) };
+            var call = new DirectoryCall(DirectoryCall.Change, name) { Expected = present, Settings = change(present) };
             // The call carries only the name, and the delegate can have taken any time.
             await tenant.GetAsync(cancellationToken).ConfigureAwait(false);
+            if ((await CallAsync(call, cancellationToken).ConfigureAwait(false)).IsDone)
+                return;
+            deadline.Check("other calls changed the tenant's settings during each attempt");
         }
-        while (!(await CallAsync(call, cancellationToken).ConfigureAwait(false)).IsDone);
     }
 
     public async Task<bool> DropAsync(string name, CancellationToken cancellationToken) =>

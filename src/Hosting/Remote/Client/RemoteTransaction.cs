@@ -26,6 +26,7 @@ internal sealed class RemoteTransaction(RemoteExecutor executor, NodeTransaction
             Route = caller.Router!.RouteOfPartition(0),
             Deadline = caller.Deadline,
             HasDates = caller.HasDates,
+            IsFollowUp = caller is IQuotaUse { Admission: not null, IsFollowUp: true },
         };
         var attempt = AttemptAsync(call);
         await ((Task)attempt).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
