@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using Microsoft.Extensions.Options;
 using RaftKv.Engine.Sockets;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Jobs;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Ports;
 using RaftKv.Hosting.Settings;
@@ -59,7 +60,7 @@ internal sealed partial class RedisPortService(
 
     public Task StopAsync(CancellationToken cancellationToken) => _knowsLifecycle ? Task.CompletedTask : StoppedAsync(cancellationToken);
 
-    public Task StoppedAsync(CancellationToken cancellationToken) => CloseAsync().WaitAsync(cancellationToken);
+    public Task StoppedAsync(CancellationToken cancellationToken) => HostStop.IgnoreTimeoutAsync(CloseAsync().WaitAsync(cancellationToken));
 
     public ValueTask DisposeAsync() => new(CloseAsync());
 
@@ -67,6 +68,8 @@ internal sealed partial class RedisPortService(
 
     private async Task BeginAsync(CancellationToken cancellationToken)
     {
+        if (BuildHost.IsRunning)
+            return;
         var opening = OpenAsync(cancellationToken);
         if (await Task.WhenAny(opening, Node.Lifecycle.Searching) == opening
             || Node.Lifecycle.OpenAsync(loggers, cancellationToken) is not { IsCompleted: false } search)

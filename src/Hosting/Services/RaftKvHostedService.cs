@@ -37,11 +37,12 @@ internal sealed partial class RaftKvHostedService(
     {
         var jobs = grace.WaitAsync(cancellationToken);
         Open?.IsFinishingJobs = !jobs.IsCompleted;
-        return Task.WhenAll(jobs, node.Lifecycle.DrainAsync(cancellationToken));
+        return Task.WhenAll(jobs, HostStop.IgnoreTimeoutAsync(node.Lifecycle.DrainAsync(cancellationToken)));
     }
 
     /// <inheritdoc cref="StartAsync"/>
-    public Task StopAsync(CancellationToken cancellationToken) => _knowsLifecycle ? Task.CompletedTask : node.StopAsync(cancellationToken);
+    public Task StopAsync(CancellationToken cancellationToken) =>
+        _knowsLifecycle ? Task.CompletedTask : HostStop.IgnoreTimeoutAsync(node.StopAsync(cancellationToken));
 
     public async Task StoppedAsync(CancellationToken cancellationToken)
     {
@@ -52,7 +53,7 @@ internal sealed partial class RaftKvHostedService(
             rest = await grace.StayAsync(stay => StoppingPeers.WaitAsync(open, node.Options.ElectionTimeout, stay), rest).ConfigureAwait(false);
         }
 
-        await node.StopAsync(rest).ConfigureAwait(false);
+        await HostStop.IgnoreTimeoutAsync(node.StopAsync(rest)).ConfigureAwait(false);
     }
 
     private async Task BeginAsync(CancellationToken cancellationToken)

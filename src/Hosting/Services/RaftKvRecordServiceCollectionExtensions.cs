@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
 using RaftKv.Hosting.Indexes;
+using RaftKv.Hosting.Jobs;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting;
@@ -51,7 +52,8 @@ public static class RaftKvRecordServiceCollectionExtensions
 
         public Task StartAsync(CancellationToken cancellationToken)
         {
-            _all.ForEach(declaration => declaration.Start());
+            if (!BuildHost.IsRunning)
+                _all.ForEach(declaration => declaration.Start());
             return Task.CompletedTask;
         }
 

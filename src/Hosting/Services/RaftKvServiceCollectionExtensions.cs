@@ -5,6 +5,7 @@ using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
 using RaftKv.Hosting.Jobs;
 using RaftKv.Hosting.Locks.Medallion;
+using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting;
@@ -24,7 +25,7 @@ public static class RaftKvServiceCollectionExtensions
     /// </summary>
     /// <remarks>
     /// Inject <see cref="Tenant"/> to read and write keys, and <see cref="RaftKvNode"/> for the node. Both can be used at
-    /// once: operations wait for the start of the node.
+    /// once: operations wait for the start of the node within their timeout. The host starts it in <c>Run</c>, so await none before that.
     /// <para>The default tenant also provides <see cref="IDistributedLockProvider"/>,
     /// <see cref="IDistributedReaderWriterLockProvider"/> and <see cref="IDistributedSemaphoreProvider"/>, unless the
     /// application has registered others.</para>
@@ -37,13 +38,18 @@ public static class RaftKvServiceCollectionExtensions
         ArgumentNullException.ThrowIfNull(services);
         ArgumentNullException.ThrowIfNull(configure);
         services.Configure(configure);
-        services.TryAddSingleton(provider => RaftKvNode.ForHost(provider.GetRequiredService<IOptions<RaftKvOptions>>()));
+        services.TryAddSingleton(provider => CreateNode(provider.GetRequiredService<IOptions<RaftKvOptions>>()));
         services.AddHostedService<RaftKvHostedService>();
         InitialRestoreService.AddTo(services);
         services.TryAddSingleton(provider => provider.WithRecords().GetRequiredService<RaftKvNode>().DefaultTenant);
         services.TryAddSingleton(provider => provider.WithRecords().GetRequiredService<RaftKvNode>().Tenants);
         return services.AddTenantServices();
     }
+
+    /// <summary>A build gets an empty node in memory. Without a node, a hosted service that reads at its start would fail the build.</summary>
+    private static RaftKvNode CreateNode(IOptions<RaftKvOptions> options) => BuildHost.IsRunning
+        ? new(new RaftKvOptions { Groups = 1, Shards = 1, Commands = options.Value.Commands }, files: new MemoryDisk())
+        : RaftKvNode.ForHost(options);
 
     /// <summary>Adds the services that a node and a client have in common.</summary>
     internal static IServiceCollection AddTenantServices(this IServiceCollection services)

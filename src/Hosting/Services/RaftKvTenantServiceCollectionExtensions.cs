@@ -99,7 +99,8 @@ public static class RaftKvTenantServiceCollectionExtensions
         {
             try
             {
-                await run(stoppingToken).ConfigureAwait(false);
+                if (!BuildHost.IsRunning)
+                    await run(stoppingToken).ConfigureAwait(false);
             }
             catch (UnavailableException) when (nodeStopping.IsCancellationRequested)
             {

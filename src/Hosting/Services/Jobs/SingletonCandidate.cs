@@ -50,6 +50,8 @@ internal sealed class SingletonCandidate(Singleton singleton, string instance, F
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
+        if (BuildHost.IsRunning)
+            return;
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken, _stopping.Token, singleton.Tenant.Client.Context.Stopping);
         using var campaign = CancellationTokenSource.CreateLinkedTokenSource(stop.Token, _withdrawn.Token);
         var time = singleton.Tenant.Client.Clock.Application;
