@@ -46,6 +46,19 @@ public sealed class PhysicalFileSystem : IFileSystem
         return file;
     }
 
+    /// <summary>Opens a new private file beside the target of a path, or the path itself if a rename could replace a device or a pipe.</summary>
+    /// <returns>The file, and the name that it gets when it is complete; null if it is written in place.</returns>
+    public static (FileStream File, string? Target) OpenReplacement(string path)
+    {
+        var named = new FileInfo(path);
+        var target = named.LinkTarget is null ? named : (FileInfo)named.ResolveLinkTarget(returnFinalTarget: true)!;
+        // Not every system tells a device from an empty file.
+        if (NativeMethods.IsSpecialFile(path) || target is { Exists: true, Length: 0 })
+            return (new FileStream(path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite, bufferSize: 0), null);
+        var partial = Path.Join(target.DirectoryName, $"raftkv-{Guid.NewGuid():N}.partial");
+        return (PrivateAccess.OpenFile(partial, FileMode.CreateNew, FileAccess.Write, FileShare.None), target.FullName);
+    }
+
     public IFile OpenForReading(string path) => TranslateForFile(path, () => NativeMethods.IsSpecialFile(path)
         ? throw new IOException($"{path} is a pipe, a device or a socket, and not a regular file")
         : new PhysicalFile(path, File.OpenHandle(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete)));

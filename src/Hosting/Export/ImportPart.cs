@@ -18,7 +18,7 @@ internal enum PartOutcome
 /// <summary>
 /// Lines of one key that are stored at once. A key of several parts has a <i>mark</i> until its last part: a key with the number of stored parts
 /// and a hash of their commands. So a repeated import tells its own half-written key from the application's, and continues it.
-/// Workers can empty a queue, so a complete queue has a <see cref="FinalMark"/> until the import ends.
+/// Workers can empty a queue or a list, so a complete one has a <see cref="FinalMark"/> until the import ends.
 /// </summary>
 /// <param name="head">The first line of the key.</param>
 internal sealed class ImportPart(ImportLine head)
@@ -47,8 +47,7 @@ internal sealed class ImportPart(ImportLine head)
     public PartOutcome Outcome { get; set; }
 
     /// <summary>The key of the mark, which has the hash tag of the key; null for a string.</summary>
-    public byte[]? MarkKey => head.Kind == LineKind.Value ? null
-        : field ??= [.. MarkPrefix, .. head.StoredKeys[0].Take(CommandLimits.NameCeiling)];
+    public byte[]? MarkKey => head.Kind == LineKind.Value ? null : field ??= MarkKeyOf(head.StoredKeys[0]);
 
     /// <summary>The mark that the store has before this part; null if it has none.</summary>
     public byte[]? StoredMark { get; set; }
@@ -56,12 +55,20 @@ internal sealed class ImportPart(ImportLine head)
     /// <summary>The mark after this part.</summary>
     public byte[] Mark => Encoding.UTF8.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{Number + 1} {_hash:x16}"));
 
-    /// <summary>The mark of a complete queue. It has the hash of the first part, which decides whether a repeated import stores the queue.</summary>
+    /// <summary>The mark of a complete key. It has the hash of the first part, which decides whether a repeated import stores the key.</summary>
     public byte[] FinalMark => Encoding.UTF8.GetBytes(string.Create(CultureInfo.InvariantCulture, $"all {_firstHash:x16}"));
 
     public bool IsQueue => head.Kind == LineKind.Queue;
 
+    /// <summary>True if workers can pop all elements. The mark then tells what was stored, although the key is missing.</summary>
+    public bool CanBeEmptied => head.Kind is LineKind.Queue or LineKind.List or LineKind.Set or LineKind.SortedSet;
+
+    /// <summary>True if the last part leaves the <see cref="FinalMark"/>.</summary>
+    public bool KeepsMark { get; set; }
+
     private static ReadOnlySpan<byte> MarkPrefix => "~import/"u8;
+
+    public static byte[] MarkKeyOf(byte[] key) => [.. MarkPrefix, .. key.Take(CommandLimits.NameCeiling)];
 
     public static bool IsMark(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
         key.StartsWith(MarkPrefix) && value.IndexOf((byte)' ') is > 0 and var space && value.Length == space + 1 + HashDigits;
@@ -72,11 +79,11 @@ internal sealed class ImportPart(ImportLine head)
     /// </summary>
     public bool TryDecide(bool keyExists, byte[]? mark, bool overwrites)
     {
-        var isBegun = mark is not null && !mark.AsSpan().StartsWith("all "u8) && (keyExists || IsQueue);
+        var isBegun = mark is not null && !mark.AsSpan().StartsWith("all "u8) && (keyExists || CanBeEmptied);
         if (Number > 0 && isBegun && mark.AsSpan().SequenceEqual(StoredMark))
             return true;
         var outcome = overwrites ? PartOutcome.Stored : isBegun ? PartOutcome.StoredEarlier
-            : keyExists || (IsQueue && FinalMark.AsSpan().SequenceEqual(mark)) ? PartOutcome.Kept : PartOutcome.Stored;
+            : keyExists || (CanBeEmptied && FinalMark.AsSpan().SequenceEqual(mark)) ? PartOutcome.Kept : PartOutcome.Stored;
         if (Number > 0 && outcome == PartOutcome.Stored)
             return false;
         (Outcome, StoredMark) = (outcome, mark);

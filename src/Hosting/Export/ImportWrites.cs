@@ -16,29 +16,29 @@ namespace RaftKv.Hosting.Export;
 /// Stores parts of different keys, all or none, and sets their outcomes. It writes like a client, and waits for the quota of operations.
 /// Invariant: unless the import overwrites, the write of a first part requires that its key is absent (<c>ImportTests</c>).
 /// </summary>
-internal sealed class ImportWrites(TenantClient client, bool overwrites, CancellationToken cancellationToken)
+internal sealed class ImportWrites(TenantClient client, ImportSets sets, bool overwrites, CancellationToken cancellationToken)
 {
+    private bool _haveSetsChanged;
+
     /// <summary>The line whose command was refused; null if no single command was.</summary>
     public long? RefusedLine { get; private set; }
 
     public ValueTask<T> PaceAsync<T>(Func<ValueTask<T>> send) => client.SendPageAsync(isLater: true, send, null, cancellationToken);
 
-    /// <param name="parts">The parts.</param>
-    /// <param name="records">The set whose indexes the parts have to maintain; null for none.</param>
-    public async Task StoreAsync(List<ImportPart> parts, RecordStore? records)
+    /// <summary>Stores the parts of one record set, or of none. Returns false, and stores nothing, if the list of sets is outdated.</summary>
+    public async Task<bool> TryStoreAsync(List<ImportPart> parts)
     {
-        var now = client.WallNow;
+        var (now, records) = (client.WallNow, sets.Find(parts[0]));
         parts.FindAll(p => p.Head.ExpiresAt <= now).ForEach(p => p.Outcome = PartOutcome.Expired);
         parts = parts.FindAll(p => p.Outcome != PartOutcome.Expired);
         if (records is not null)
         {
-            await PaceAsync(() => new ValueTask<bool>(client.TransactAsync(tx => PutAsync(tx, records, parts), default, cancellationToken)))
+            return await PaceAsync(() => new ValueTask<bool>(client.TransactAsync(tx => PutAsync(tx, records, parts), default, cancellationToken)))
                 .ConfigureAwait(false);
-            return;
         }
 
         var undecided = parts.FindAll(p => p.Number == 0 && (!overwrites || p.MarkKey is not null));
-        while (true)
+        for (RetryDeadline? deadline = null; ;)
         {
             if (undecided.Count > 0 && !await PaceAsync(() => InspectAsync(undecided)).ConfigureAwait(false))
                 throw new InvalidDataException("The key was deleted during its import, or another import writes it.");
@@ -46,17 +46,39 @@ internal sealed class ImportWrites(TenantClient client, bool overwrites, Cancell
                 throw new InvalidDataException("An interrupted import has begun this key with other lines; complete it, or overwrite the key.");
             var written = parts.FindAll(p => p.Outcome == PartOutcome.Stored);
             if (written.Count == 0 || await PaceAsync(() => TryWriteAsync(written)).ConfigureAwait(false))
-                return;
+                return true;
+            if (_haveSetsChanged)
+                return false;
+            deadline?.Check("other writers created or deleted the keys during each attempt");
+            deadline ??= new RetryDeadline(client.Executor, client.Timeout);
             undecided = written;
         }
     }
 
-    public ValueTask<bool> RemoveMarksAsync(byte[][] marks) => PaceAsync(() =>
+    public ValueTask<bool> RemoveMarksAsync(List<byte[]> keys) => keys.Count == 0 ? new(true) : PaceAsync(() =>
     {
-        using var batch = new Batch(client.RentBatch<bool>(OperationKind.Write, null, marks.Length));
-        foreach (var mark in marks)
-            batch.Add(mark, (into, key) => DeleteCommand.Encode(into, key));
+        using var batch = new Batch(client.RentBatch<bool>(OperationKind.Write, null, keys.Count));
+        foreach (var marked in keys)
+            batch.Add(ImportPart.MarkKeyOf(marked), (into, key) => DeleteCommand.Encode(into, key));
         return TrySendAsync(batch);
+    });
+
+    public ValueTask<List<byte[]>> FindPresentAsync(List<byte[]> keys) => PaceAsync(() =>
+    {
+        var operation = client.Rent<List<byte[]>>(OperationKind.Read, null);
+        KeyBatches.Encode(operation, [.. keys], default, static (into, key) => GetCommand.Encode(into, key.Span, headerOnly: true));
+        return client.RunAsync(operation, done =>
+        {
+            var results = KeyBatches.ReadResults(done);
+            var present = new List<byte[]>();
+            foreach (var key in keys)
+            {
+                if (results.MoveNext() && results.Current.Status != ResultStatus.NotFound)
+                    present.Add(key);
+            }
+
+            return present;
+        }, cancellationToken);
     });
 
     private async Task<bool> PutAsync(TenantTransaction transaction, RecordStore records, List<ImportPart> parts)
@@ -107,6 +129,8 @@ internal sealed class ImportWrites(TenantClient client, bool overwrites, Cancell
     {
         using var batch = new Batch(client.RentBatch<bool>(OperationKind.Write, null, parts.Count));
         parts.ForEach(part => AddConditions(batch, part));
+        if (parts.Exists(ImportSets.CanBeRecord) && sets.Condition is { } condition)
+            batch.RequireRange(condition);
         parts.ForEach(part => AddCommands(batch, part));
         return TrySendAsync(batch);
     }
@@ -117,6 +141,7 @@ internal sealed class ImportWrites(TenantClient client, bool overwrites, Cancell
         return client.RunAtLevelAsync(batch.Address(), operation =>
         {
             var result = TenantClient.ReadResult(operation);
+            _haveSetsChanged = batch.HasRange && result is { Status: ResultStatus.ConditionFailed, FailedOnCondition: false, FailedNumber: 0 };
             if (result.Status is ResultStatus.Ok or ResultStatus.ConditionFailed)
                 return result.Status == ResultStatus.Ok;
             RefusedLine = TenantClient.HasFailedCommand(result) ? lines.ElementAtOrDefault((int)result.FailedNumber) : null;
@@ -130,15 +155,14 @@ internal sealed class ImportWrites(TenantClient client, bool overwrites, Cancell
     {
         if (part.Number > 0)
             batch.Require(part.MarkKey!, BatchCommand.SameValue, part.StoredMark);
-        // Workers can empty a queue between two parts.
-        if (part.Number > 0 ? !part.IsQueue : !overwrites)
+        if (part.Number > 0 ? !part.CanBeEmptied : !overwrites)
             batch.Require(part.Head.StoredKeys[0], part.Number > 0 ? BatchCommand.Present : 0, null);
     }
 
     private void AddCommands(Batch batch, ImportPart part)
     {
         var expiry = part.Head.ExpiresAt is { } date ? Expiry.At(date) : Expiry.None;
-        if (!part.IsLast || part.IsQueue)
+        if (!part.IsLast || part.KeepsMark)
             batch.Add(part.MarkKey!, (into, key) => PutCommand.Encode(into, key, part.IsLast ? part.FinalMark : part.Mark, expiry: expiry));
         else if (part.StoredMark is not null)
             batch.Add(part.MarkKey!, (into, key) => DeleteCommand.Encode(into, key));
@@ -160,6 +184,16 @@ internal sealed class ImportWrites(TenantClient client, bool overwrites, Cancell
 
         /// <summary>The line of each command.</summary>
         public List<long?> Lines { get; } = [];
+
+        public bool HasRange { get; private set; }
+
+        /// <summary>Adds the first command, which concerns all partitions.</summary>
+        public void RequireRange(byte[] command)
+        {
+            _batch.Add(command);
+            Lines.Add(null);
+            HasRange = _areApart = true;
+        }
 
         public void Require(byte[] key, ulong revision, byte[]? value)
         {

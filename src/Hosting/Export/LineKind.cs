@@ -9,6 +9,9 @@ internal static class LineKind
     public const string Value = "string", Hash = "hash", List = "list", Set = "set", SortedSet = "zset", Queue = "queue";
     public const string Stream = "stream", Group = "stream-group", Consumer = "stream-consumer", Pending = "stream-pending", State = "stream-state";
 
+    /// <summary>Text in the first line that a conversion with a wrong code page changes. Releases without the check ignore it.</summary>
+    public const string Probe = "äЖ語";
+
     /// <summary>Ending of the name of a field whose bytes are no text.</summary>
     public const string Base64 = "Base64";
 }

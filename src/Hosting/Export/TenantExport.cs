@@ -33,7 +33,7 @@ internal static class TenantExport
         var (indexes, date) = (new IndexLines(options.Prefix ?? ""), reader.Header.Time.ToUnixTimeMilliseconds());
         using var lines = new LineWriter();
         lines.Begin(LineKind.Begin).Number("version", LineKind.Version).Text("tenant", options.Tenant).Bytes("prefix", prefix, isOptional: true)
-            .Date("time", date).End();
+            .Date("time", date).Text("probe", LineKind.Probe).End();
         for (var hasMore = await reader.ReadAsync(cancellationToken).ConfigureAwait(false); hasMore;)
         {
             var number = reader.Partition;

@@ -1,8 +1,6 @@
-using System.IO.Hashing;
 using System.Text;
 using System.Text.Json;
 using RaftKv.Hosting.Indexes;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Export;
@@ -16,24 +14,24 @@ namespace RaftKv.Hosting.Export;
 /// <param name="cancellationToken">Ends the import.</param>
 internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptions options, CancellationToken cancellationToken) : IDisposable
 {
-    /// <summary>Number of the collections whose keys are remembered, of the indexed records in a transaction, and of the marks in a write.</summary>
-    private const int MaxRemembered = 250_000, MaxRecords = 50, MaxMarks = 100;
+    /// <summary>Number of indexed records in a transaction, and the approximate operations of each.</summary>
+    private const int MaxRecords = 50, OperationsPerRecord = 20;
 
     private readonly TenantClient _client = clientOf(0);
-    private readonly List<RecordStore> _sets = [];
-    private readonly HashSet<ulong> _collections = [], _waitingKeys = [];
-
-    // The marks of complete queues, each under the number of its database.
-    private readonly ElementSpool _finalMarks = new();
+    private readonly ImportSets _sets = new(clientOf(0), cancellationToken);
+    private readonly SeenKeys _collections = new();
+    private readonly HashSet<UInt128> _waitingKeys = [];
     private List<ImportPart> _waiting = [];
     private (int Commands, int Bytes) _load;
     private ImportPart? _open;
     private ImportReport _done = new();
     private bool _awaitsEnd;
 
+    private FinalMarks Marks => field ??= new(WritesOf);
+
     public async Task<ImportReport> RunAsync(Stream source)
     {
-        await WritesOf(0).PaceAsync(FindSetsAsync).ConfigureAwait(false);
+        await _sets.ListAsync().ConfigureAwait(false);
         var (reader, isEmpty) = (new LineReader(source, options.HoldMemory), true);
         try
         {
@@ -43,7 +41,7 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
                 throw isEmpty ? new InvalidDataException("The file has no data.") : CutOff();
             await CloseAsync().ConfigureAwait(false);
             await FlushAsync().ConfigureAwait(false);
-            await RemoveFinalMarksAsync().ConfigureAwait(false);
+            await Marks.RemoveAsync().ConfigureAwait(false);
             return _done;
         }
         catch (Exception e) when (IsFailure(e))
@@ -54,30 +52,14 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
         }
     }
 
-    public void Dispose() => _finalMarks.Dispose();
+    public void Dispose() => Marks.Dispose();
 
     private static InvalidDataException CutOff() => new("""The export is cut off before its last line, {"kind":"end"}.""");
 
     private static bool IsFailure(Exception e) => e is not (ImportException or ObjectDisposedException)
         and (RaftKvException or InvalidDataException or IOException or JsonException or ArgumentException or InvalidOperationException);
 
-    private static ulong HashOf(ImportLine line) => XxHash3.HashToUInt64(line.StoredKeys[0], line.Database);
-
-    private ImportWrites WritesOf(int database) => new(clientOf(database), options.Overwrite, cancellationToken);
-
-    private RecordStore? SetOf(ImportPart part) => _sets.Count == 0 || part.Head is not { Kind: LineKind.Value, Database: 0 } ? null
-        : _sets.Where(set => part.Head.Key.AsSpan().StartsWith(set.Keys.PrefixBytes)).MaxBy(set => set.Keys.Prefix.Length);
-
-    private async ValueTask<bool> FindSetsAsync()
-    {
-        await foreach (var (key, entry) in _client.Scan(KeyRange.Prefix(IndexLines.Root), default, cancellationToken).ConfigureAwait(false))
-        {
-            if (IndexLines.ReadSet(key.Span, entry.Value.Span) is (var prefix, { Indexes.Length: > 0 }))
-                _sets.Add(new(_client, prefix));
-        }
-
-        return true;
-    }
+    private ImportWrites WritesOf(int database) => new(clientOf(database), _sets, options.Overwrite, cancellationToken);
 
     private async ValueTask AddAsync(LineFields fields, LineReader place)
     {
@@ -90,6 +72,9 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
 
         if (kind == LineKind.Begin && (_awaitsEnd || fields.Number("version") > LineKind.Version))
             throw _awaitsEnd ? CutOff() : fields.Wrong("version", $"{LineKind.Version}; use a later version of RaftKv");
+        if (kind == LineKind.Begin && fields.Text("probe") is not (null or LineKind.Probe))
+            throw new InvalidDataException("A shell or an editor has changed the characters of the export, as Windows PowerShell does in > and |. "
+                + "Export with --output FILE, and give the import the name of that file.");
         await CloseAsync().ConfigureAwait(false);
         await FlushAsync().ConfigureAwait(false);
         if (kind == LineKind.Index)
@@ -104,11 +89,22 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
     {
         var (index, set) = (IndexLines.Read(fields), new RecordStore(_client, Encoding.UTF8.GetString(fields.Bytes("key"))));
         fields.RefuseOthers();
-        _sets.Add(await WritesOf(0).PaceAsync(async () =>
+        try
+        {
+            await WritesOf(0).PaceAsync(BuildAsync).ConfigureAwait(false);
+        }
+        catch (QuotaExceededException e) when (Obstacles.Of(e) == Obstacle.Full)
+        {
+            if (!await Marks.TryMakeRoomAsync().ConfigureAwait(false))
+                throw;
+            await WritesOf(0).PaceAsync(BuildAsync).ConfigureAwait(false);
+        }
+
+        async ValueTask<bool> BuildAsync()
         {
             await new IndexBuilder(set, cancellationToken).AddAsync(index, null).ConfigureAwait(false);
-            return set;
-        }).ConfigureAwait(false));
+            return true;
+        }
     }
 
     private async ValueTask AddAsync(ImportLine line, LineReader place)
@@ -116,12 +112,11 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
         if (_open?.Head is not { } head || head.Database != line.Database || !head.StoredKeys[0].AsSpan().SequenceEqual(line.StoredKeys[0]))
         {
             await CloseAsync().ConfigureAwait(false);
-            if (_collections.Contains(HashOf(line)))
+            var key = _collections.HashOf(line);
+            if (_collections.Contains(key))
                 throw new InvalidDataException("The lines of a key must follow each other; put them together, and overwrite the key.");
-            if (_collections.Count >= MaxRemembered)
-                _collections.Clear();
             if (line.Kind != LineKind.Value)
-                _collections.Add(HashOf(line));
+                _collections.Add(key);
             _open = new(line);
         }
         else if (head.Kind != line.Kind || (line.ExpiresAt ?? head.ExpiresAt) != head.ExpiresAt)
@@ -146,16 +141,13 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
         if (_open is not { } part)
             return;
         (_open, part.IsLast) = (null, true);
-        var set = SetOf(part);
-        if (_waiting is [var first, ..]
-            && (first.Head.Database != part.Head.Database || SetOf(first) != set || _waitingKeys.Contains(HashOf(part.Head))))
+        var key = _collections.HashOf(part.Head);
+        if (_waiting is [var first, ..] && (first.Head.Database != part.Head.Database || _waitingKeys.Contains(key)))
             await FlushAsync().ConfigureAwait(false);
         _waiting.Add(part);
-        _waitingKeys.Add(HashOf(part.Head));
+        _waitingKeys.Add(key);
         _load = (_load.Commands + part.Commands.Count, _load.Bytes + part.Bytes);
-        // A transaction of many reads may never fit into a quota of operations.
-        var most = set is null ? ImportPart.MaxCommands : _client.Limiter is { LimitsOperations: true } ? 1 : MaxRecords;
-        if (_load.Commands >= most || _load.Bytes >= ImportPart.MaxBytes)
+        if (_load.Commands >= ImportPart.MaxCommands || _load.Bytes >= ImportPart.MaxBytes)
             await FlushAsync().ConfigureAwait(false);
     }
 
@@ -163,36 +155,55 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
     {
         (var parts, _waiting, _load) = (_waiting, [], default);
         _waitingKeys.Clear();
-        return parts.Count == 0 ? Task.CompletedTask : StoreAsync(parts);
+        return StoreAsync(parts);
     }
 
+    /// <summary>Stores parts in their order, with separate writes for the records of each set.</summary>
     private async Task StoreAsync(List<ImportPart> parts)
     {
+        for (RetryDeadline? deadline = null; parts.Count > 0;)
+        {
+            var set = _sets.Find(parts[0]);
+            var most = set is null ? parts.Count
+                : _client.Limiter?.OperationsPerSecond is > 0 and int quota ? Math.Clamp(quota / OperationsPerRecord, 1, MaxRecords) : MaxRecords;
+            var next = parts.Take(most).TakeWhile(part => _sets.Find(part) == set).ToList();
+            if (await TryStoreTogetherAsync(next, deadline).ConfigureAwait(false))
+                (parts, deadline) = (parts[next.Count..], null);
+            else
+                deadline ??= new RetryDeadline(_client.Executor, _client.Timeout);
+        }
+    }
+
+    /// <summary>Returns false if the parts need another attempt.</summary>
+    private async Task<bool> TryStoreTogetherAsync(List<ImportPart> parts, RetryDeadline? deadline)
+    {
         var writes = WritesOf(parts[0].Head.Database);
+        parts.ForEach(part => part.KeepsMark = Marks.IsNeededFor(part));
         try
         {
-            await writes.StoreAsync(parts, SetOf(parts[0])).ConfigureAwait(false);
+            if (!await writes.TryStoreAsync(parts).ConfigureAwait(false))
+            {
+                deadline?.Check("the definitions of indexes changed during each attempt");
+                await _sets.ListAsync().ConfigureAwait(false);
+                return false;
+            }
         }
         catch (Exception e) when (IsFailure(e))
         {
-            if (parts.Count == 1 || e is UnavailableException or OutcomeUnknownException)
+            if (parts.Count == 1 && e is QuotaExceededException { Quota: not TenantQuota.Operations }
+                && await Marks.TryMakeRoomAsync().ConfigureAwait(false))
+                return false;
+            if (parts.Count == 1 || e is UnavailableException or OutcomeUnknownException or IndexNotReadyException)
                 throw new ImportException(writes.RefusedLine ?? parts[0].Commands[0].Line, e, _done);
             // The halves find the refused key, and store those before it.
             await StoreAsync(parts[..(parts.Count / 2)]).ConfigureAwait(false);
             await StoreAsync(parts[(parts.Count / 2)..]).ConfigureAwait(false);
-            return;
+            return true;
         }
 
         Report(parts[^1].LastLine, parts);
-        foreach (var part in parts.Where(p => p is { IsQueue: true, IsLast: true } and ({ Outcome: PartOutcome.Stored } or { StoredMark: not null })))
-            _finalMarks.Add([(byte)part.Head.Database], part.MarkKey);
-    }
-
-    private async Task RemoveFinalMarksAsync()
-    {
-        var groups = _finalMarks.Read(0, _finalMarks.Length).Chunk(MaxMarks).SelectMany(chunk => chunk.GroupBy(m => m.Name[0], m => m.Value));
-        foreach (var marks in groups)
-            await WritesOf(marks.Key).RemoveMarksAsync([.. marks]).ConfigureAwait(false);
+        parts.ForEach(Marks.Add);
+        return true;
     }
 
     private void Report(long line, List<ImportPart> parts)

@@ -42,20 +42,24 @@ public sealed class ImportTests : IAsyncLifetime
     }
 
     [Theory]
-    [InlineData(2, 2, 0)]
-    [InlineData(600, 600, 0)]
-    [InlineData(600, 550, 100)]
-    public async Task A_repeated_import_does_not_refill_a_queue_that_was_emptied(int messages, int sent, int rest)
+    [InlineData("queue", 2, 2, 0)]
+    [InlineData("queue", 600, 600, 0)]
+    [InlineData("queue", 600, 550, 100)]
+    [InlineData("list", 2, 2, 0)]
+    [InlineData("list", 600, 600, 0)]
+    [InlineData("list", 600, 550, 100)]
+    public async Task A_repeated_import_does_not_refill_a_key_that_workers_have_emptied(string kind, int messages, int sent, int rest)
     {
-        string[] lines = [.. Enumerable.Range(0, messages).Select(i => $$"""{"kind":"queue","key":"{q}","value":{{i}}}"""), Line("a")];
+        string[] lines = [.. Enumerable.Range(0, messages).Select(i => $$"""{"kind":"{{kind}}","key":"{q}","value":{{i}}}"""), Line("a")];
+        var key = kind == "queue" ? "{q}:due" : "{q}";
         await Assert.ThrowsAsync<ImportException>(() => Node.ImportAsync([.. lines[..(sent + 1)], "wrong"]));
         Assert.Empty(await Node.ExportAsync(prefix: "~"));
-        Assert.True(await _cluster.Tenant.DeleteAsync("{q}:due"));
+        Assert.True(await _cluster.Tenant.DeleteAsync(key));
         await Node.ImportAsync(lines);
         Assert.Equal(rest, (await Node.ExportAsync(prefix: "{q}")).Length);
 
         // A complete import leaves no mark.
-        await _cluster.Tenant.DeleteAsync("{q}:due");
+        await _cluster.Tenant.DeleteAsync(key);
         await Node.ImportAsync(lines);
         Assert.Equal(messages, (await Node.ExportAsync(prefix: "{q}")).Length);
     }
@@ -78,11 +82,13 @@ public sealed class ImportTests : IAsyncLifetime
     [Theory]
     [InlineData("ahead")]
     [InlineData("complete")]
+    [InlineData("emptied")]
     [InlineData("deleted")]
     [Trait(Timing.Name, Timing.Real)]
-    public async Task An_import_goes_on_behind_another_one_of_the_same_file_but_not_in_a_deleted_key(string state)
+    public async Task An_import_goes_on_behind_another_one_of_the_same_file_but_not_in_a_deleted_hash(string state)
     {
-        string[] lines = [.. Enumerable.Range(0, 1700).Select(i => $$"""{"kind":"list","key":"k","value":"{{i}}"}""")];
+        string[] lines = [.. Enumerable.Range(0, 1700).Select(i => state == "deleted"
+            ? $$"""{"kind":"hash","key":"k","field":"{{i}}","value":""}""" : $$"""{"kind":"list","key":"k","value":"{{i}}"}""")];
         var (pipe, begun) = (new Pipe(new(pauseWriterThreshold: 0)), new TaskCompletionSource());
         var import = Node.ImportAsync(pipe.Reader.AsStream(), new() { Progress = new Progress<ImportReport>(_ => begun.TrySetResult()) });
         await pipe.Writer.WriteAsync(Encoding.UTF8.GetBytes(string.Concat(lines[..700])));
@@ -96,7 +102,7 @@ public sealed class ImportTests : IAsyncLifetime
         await pipe.Writer.WriteAsync(Encoding.UTF8.GetBytes(string.Concat(lines[700..])));
         await pipe.Writer.CompleteAsync();
         await (state == "deleted" ? Assert.ThrowsAsync<ImportException>(() => import) : (Task)import);
-        AssertSame(state == "deleted" ? [] : lines, await Node.ExportAsync());
+        AssertSame(state == "deleted" ? [] : state == "emptied" ? lines[500..] : lines, await Node.ExportAsync());
         Assert.Equal(state == "deleted", await _cluster.Tenant.GetAsync("~import/k") is not null);
     }
 
@@ -118,6 +124,7 @@ public sealed class ImportTests : IAsyncLifetime
             ("""{"key":"b","value":1,"expires":1}""", "'expires' is unknown"), ("""{"key":"b","valueBase64":"?"}""", "Base64"),
             ("""{"key":"b","value":1,"expiresAt":"2131-01-05 18:00"}""", "zone"), ("""{"kind":"queue","key":"b","value":1}""", "braces"),
             ("""{"kind":"export","version":2}""", "later version"), ("""{"key":"b","key":"c"}""", "twice"),
+            ("""{"kind":"export","probe":"???"}""", "--output"),
             ("""{"kind":"stream-consumer","key":"b","group":"g","consumer":"c"}""", "does not fit"),
         })
         {
@@ -181,6 +188,72 @@ public sealed class ImportTests : IAsyncLifetime
             Node.ImportAsync(["""{"key":"p/2","value":{"Name":"Cy"}}""", """{"key":"p/3","value":{"Name":"Bea"}}"""], "copy"));
         Assert.Equal((2, true), (failure.Line, failure.Cause is DuplicateValueException));
         Assert.True(await copy.VerifyIndexesAsync() is { IsConsistent: true, Records: 2 });
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(4)]
+    public async Task An_index_that_is_added_during_an_import_gets_all_records(int partitions)
+    {
+        var tenant = await Node.Tenants.CreateAsync("copy", new() { Partitions = partitions });
+        var people = tenant.Records("p/", (JsonTypeInfo<Person>)JsonSerializerOptions.Default.GetTypeInfo(typeof(Person)));
+        string[] lines = [.. Enumerable.Range(0, 700).Select(i => $$"""{"value":{"Name":"{{i}}"},"key":"{{(i % 7 == 0 ? "o" : "p")}}/{{i}}"}""")];
+        var pipe = new Pipe(new(null, PipeScheduler.Inline, PipeScheduler.Inline, pauseWriterThreshold: 0));
+        var import = Node.ImportAsync(pipe.Reader.AsStream(), new() { Tenant = "copy" });
+        await pipe.Writer.WriteAsync(Encoding.UTF8.GetBytes(string.Concat(lines[..600])));
+        await Wait.UntilAsync(async () => await tenant.CountAsync(KeyRange.All) == 500);
+        await people.AddIndexAsync("name", ["Name"], new() { Unique = true });
+        await pipe.Writer.WriteAsync(Encoding.UTF8.GetBytes(string.Concat(lines[600..])));
+        await pipe.Writer.CompleteAsync();
+        Assert.Equal(700, (await import).Stored);
+        Assert.True(await people.VerifyIndexesAsync() is { IsConsistent: true, Records: 600 });
+    }
+
+    [Fact]
+    public async Task An_import_obeys_a_declared_index_whose_definition_is_missing()
+    {
+        var type = (JsonTypeInfo<Person>)JsonSerializerOptions.Default.GetTypeInfo(typeof(Person));
+        using var declared = Node.Tenants.DeclareRecords("p/", type, set => set.Index("name", new IndexOptions { Unique = true }, p => p.Name));
+        var people = _cluster.Tenant.Records("p/", type);
+        await people.PutAsync("0", new("Ann"));
+        await _cluster.Tenant.DeleteRangeAsync(KeyRange.All);
+        var failure = await Assert.ThrowsAsync<ImportException>(() =>
+            Node.ImportAsync(["""{"key":"p/1","value":{"Name":"Cy"}}""", """{"key":"p/2","value":{"Name":"Cy"}}"""]));
+        Assert.Equal((2, true), (failure.Line, failure.Cause is DuplicateValueException));
+        Assert.Equal("1", (await people.FindAsync("name", "Cy"))?.Key);
+    }
+
+    [Fact]
+    public async Task Short_keys_of_two_databases_are_not_taken_for_each_other()
+    {
+        var lines = Enumerable.Range(0, 200).Select(i => $$"""{"kind":"set","database":{{i / 100}},"key":"u:1{{i % 100:D2}}000","member":1}""");
+        Assert.Equal(200, (await Node.ImportAsync(lines)).Stored);
+    }
+
+    [Fact]
+    public void No_key_of_a_long_import_is_forgotten()
+    {
+        var (seen, random) = (new SeenKeys(), new Random(1));
+        UInt128[] hashes = [.. Enumerable.Range(0, 300_000).Select(i => new UInt128((ulong)random.NextInt64(), (ulong)i))];
+        Array.ForEach(hashes[1_000..], seen.Add);
+        Assert.Equal((0, 299_000), (hashes[..1_000].Count(seen.Contains), hashes.Count(seen.Contains)));
+    }
+
+    [Fact]
+    public async Task Lists_fill_a_quota_exactly_and_leave_no_marks()
+    {
+        var tenant = await Node.Tenants.CreateAsync("small", new() { MaxKeys = 30 });
+        await Node.ImportAsync(Enumerable.Range(0, 30).Select(i => $$"""{"kind":"list","key":"l{{i}}","value":1}"""), "small");
+        Assert.Equal(30, await tenant.CountAsync(KeyRange.Prefix("l")));
+    }
+
+    [Fact]
+    public async Task An_export_that_was_read_in_another_code_page_is_refused()
+    {
+        using var file = new MemoryStream();
+        await Node.ExportAsync(file);
+        await Node.ImportAsync([Encoding.UTF8.GetString(file.ToArray())]);
+        Assert.Equal(1, (await Assert.ThrowsAsync<ImportException>(() => Node.ImportAsync([Encoding.Latin1.GetString(file.ToArray())]))).Line);
     }
 
     private static string Line(string key, string value = "v") => $$"""{"key":"{{key}}","value":"{{value}}"}""";

@@ -22,15 +22,19 @@ internal static class ExportCommand
             Description = "Reads the last backup up to this time, such as 2026-12-22T18:00Z or '10m ago' [default: the newest]", HelpName = "TIME",
         };
         var cluster = new Option<string?>("--from-cluster") { Description = "Cluster whose backup is read, if there are several", HelpName = "ID" };
+        var output = new Option<string?>("--output")
+        {
+            Description = "File for the lines. Only a complete export replaces it [default: standard output]", HelpName = "FILE",
+        };
         var (tenant, key, endpoint) = (TenantOption(), BackupVerifyCommand.KeyFileOption(), NodeClient.EndpointOption());
         var command = new Command("export", """
             Prints the data of a tenant as of one moment, as JSON lines. Encrypted data needs the master key.
             Examples:
-              raftkv export --tenant orders > orders.jsonl
+              raftkv export --tenant orders --output orders.jsonl
               raftkv export --tenant orders --backup /backups --at "1h ago" --prefix member/
             """)
         {
-            tenant, prefix, backup, time, cluster, key, endpoint,
+            tenant, output, prefix, backup, time, cluster, key, endpoint,
         };
         command.SetAction(async parsed =>
         {
@@ -39,16 +43,17 @@ internal static class ExportCommand
                 throw CommandLineException.Usage("--at and --from-cluster need --backup with a directory or URL");
             if (source == "-" && !Console.IsInputRedirected)
                 throw CommandLineException.Usage("standard input is a terminal; send a backup, for example with < FILE");
+            var path = parsed.GetValue(output) is { } name and not "-" ? LocalPath.Resolve("--output", name) : null;
             ExportReport report;
             using (var progress = new Progress())
             {
-                report = await RunAsync(source, parsed.GetValue(endpoint)!, BackupVerifyCommand.ReadKey(parsed.GetValue(key)), new()
+                report = await RunAsync(source, path, parsed.GetValue(endpoint)!, BackupVerifyCommand.ReadKey(parsed.GetValue(key)), new()
                 {
                     Tenant = UrlNames.Tenant(parsed.GetValue(tenant)!),
                     Prefix = parsed.GetValue(prefix),
                     At = parsed.GetValue(time) is { } text ? PointInTime.Parse(text, DateTimeOffset.Now) : null,
                     FromCluster = parsed.GetValue(cluster),
-                    Progress = new Reporter(progress),
+                    Progress = new Reporter(progress, isToFile: path is not null),
                 });
             }
 
@@ -68,18 +73,22 @@ internal static class ExportCommand
 
     private static string Describe(ExportReport done) => $"exported {Terminal.Count(done.Lines, "line")} ({Cell.ShortBytes(done.Bytes)})";
 
-    private static async Task<ExportReport> RunAsync(string? source, string endpoint, MasterKey? master, BackupExportOptions options)
+    private static async Task<ExportReport> RunAsync(string? source, string? path, string endpoint, MasterKey? master, BackupExportOptions options)
     {
         using var signals = new TerminationSignals();
-        await using var output = Console.OpenStandardOutput();
+        using var file = path is null ? null : new OutputFile(path);
+        await using var standard = Console.OpenStandardOutput();
+        var (output, remains) = (file?.Stream ?? standard, file is { IsAtomic: true } ? $"{path} was not written" : "the output is incomplete");
         try
         {
             // A read or a write of a pipe cannot be cancelled.
-            return await ReadAsync(signals.Token).WaitAsync(signals.Token);
+            var report = await ReadAsync(signals.Token).WaitAsync(signals.Token);
+            file?.Complete();
+            return report;
         }
         catch (OperationCanceledException) when (signals.Token.IsCancellationRequested)
         {
-            throw new CommandLineException(ExitCode.Failed, "the export was interrupted; the output is incomplete");
+            throw new CommandLineException(ExitCode.Failed, $"the export was interrupted; {remains}");
         }
         catch (BackupChoiceException e)
         {
@@ -87,7 +96,7 @@ internal static class ExportCommand
         }
         catch (Exception e) when (ChosenBackup.IsUnreadable(e))
         {
-            var advice = e.GetBaseException() is MasterKeyException ? "name the master key with --key-file" : "the output is incomplete";
+            var advice = e.GetBaseException() is MasterKeyException ? "name the master key with --key-file" : remains;
             throw new CommandLineException(ExitCode.Failed, $"{e.Message.TrimEnd('.')}; {advice}", e);
         }
 
@@ -105,12 +114,13 @@ internal static class ExportCommand
         }
     }
 
-    private sealed class Reporter(Progress progress) : IProgress<ExportReport>
+    private sealed class Reporter(Progress progress, bool isToFile) : IProgress<ExportReport>
     {
         public void Report(ExportReport value)
         {
-            Terminal.RequireReader();
-            if (Console.IsOutputRedirected && value.Bytes >= 1 << 20)
+            if (!isToFile)
+                Terminal.RequireReader();
+            if ((isToFile || Console.IsOutputRedirected) && value.Bytes >= 1 << 20)
                 progress.Report(Describe(value));
         }
     }

@@ -29,4 +29,18 @@ public sealed class ExportCommandTests : IDisposable
         Assert.Equal(ExitCode.Ok, code);
         Assert.Equal([lines[1], """{"kind":"end"}""", ""], output.Split('\n').Skip(1));
     }
+
+    [SkippableFact]
+    public async Task Only_a_complete_export_replaces_the_output_file()
+    {
+        await using (var cluster = await TestCluster.StartAsync(1, ExportDriver.Patient))
+            await cluster.Nodes[0].Node.BackupAsync(Path.Join(_home, "backups"));
+        var (path, command) = (Path.Join(_home, "lines"), $"cd '{_home}' && $0 export --backup backups --output lines 2>/dev/null");
+        await File.WriteAllTextAsync(path, "old");
+        Assert.Equal((ExitCode.Failed, ""), await BuiltProgram.RunAsync($"{command} --tenant missing"));
+        Assert.Equal("old", await File.ReadAllTextAsync(path));
+        Assert.Equal((ExitCode.Ok, ""), await BuiltProgram.RunAsync(command));
+        Assert.Equal("""{"kind":"end"}""", (await File.ReadAllLinesAsync(path))[^1]);
+        Assert.Equal([path], Directory.GetFiles(_home));
+    }
 }

@@ -1,0 +1,52 @@
+using RaftKv.Engine.Io;
+
+namespace RaftKv.Server.Cli;
+
+/// <summary>A file that gets its name when it is complete. Only its owner can read it.</summary>
+internal sealed class OutputFile : IDisposable
+{
+    private readonly PhysicalFileSystem _files = new();
+    private readonly string? _target;
+
+    /// <exception cref="CommandLineException">The file cannot be created.</exception>
+    public OutputFile(string path)
+    {
+        if (Directory.Exists(path) || Path.EndsInDirectorySeparator(path))
+            throw CommandLineException.Usage($"{path} is a directory; name a file");
+        try
+        {
+            (Stream, _target) = PhysicalFileSystem.OpenReplacement(path);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            var reason = e switch
+            {
+                DirectoryNotFoundException => "its directory does not exist",
+                UnauthorizedAccessException => "access is denied",
+                _ => e.Message,
+            };
+            throw new CommandLineException(ExitCode.Failed, $"cannot write {path}: {reason}", e);
+        }
+    }
+
+    public FileStream Stream { get; }
+
+    /// <summary>False if the target is written in place.</summary>
+    public bool IsAtomic => _target is not null;
+
+    public void Complete()
+    {
+        if (_target is null)
+            return;
+        DiskSync.WriteNewFile(_files, Stream, []);
+        Stream.Dispose();
+        _files.Rename(Stream.Name, _target);
+    }
+
+    public void Dispose()
+    {
+        Stream.Dispose();
+        if (IsAtomic)
+            _files.DeleteFile(Stream.Name);
+    }
+}
