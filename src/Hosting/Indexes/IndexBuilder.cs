@@ -27,17 +27,7 @@ internal sealed class IndexBuilder(RecordStore store, CancellationToken cancella
         if (known.Stored.Find(wanted.Name + SuccessorSuffix)?.Matches(wanted) == true && known.Stored.Find(wanted.Name) is { } old)
             return await ReplaceAsync(old, wanted, progress).ConfigureAwait(false);
         var index = await BuildAsync(known, wanted, progress).ConfigureAwait(false);
-        string? mismatch;
-        try
-        {
-            mismatch = await store.CheckAsync(index, cancellationToken).ConfigureAwait(false);
-        }
-        catch (QuotaExceededException) when (index.Checks is null)
-        {
-            // A full tenant keeps the index that it had with version 0.5.
-            return index;
-        }
-
+        var mismatch = await store.CheckAsync(index, cancellationToken).ConfigureAwait(false);
         return mismatch is null ? index
             : index.CanYieldTo(wanted) ? await ReplaceAsync(index, wanted, progress).ConfigureAwait(false)
             : throw new IndexNotReadyException(Keys.Prefix, wanted.Name, mismatch);

@@ -16,34 +16,17 @@ internal static class IndexChecks
         if (store.Shape is not { } shape || shape.ViewOf(index).State == CheckState.Passed)
             return null;
         var steps = new IndexSteps(store, cancellationToken);
-        for (var walks = 0; walks < MaxWalks; walks++)
+        try
         {
-            var begun = await ChangeAsync((view, revision) => view.Check ?? new(view.Forms, revision, view.State)).ConfigureAwait(false);
-            if (begun is null or { State: CheckState.Passed })
-                return null;
-            var mismatch = await store.FindMismatchAsync(steps, index, begun.State, cancellationToken).ConfigureAwait(false);
-            var result = begun with { State = mismatch is null ? CheckState.Passed : CheckState.Pending };
-            var ended = await ChangeAsync((view, _) => view.Check?.Since == begun.Since && view.State != CheckState.Passed ? result : view.Check)
-                .ConfigureAwait(false);
-            if (ended?.State == CheckState.Passed)
-                return null;
-            if (mismatch is not null)
-                return mismatch;
+            return await store.CheckAndStoreAsync(steps, index, cancellationToken).ConfigureAwait(false);
         }
-
-        return $"cannot answer the type {shape.Type.Type.Name} while an import or another version of the type writes its properties differently";
-
-        Task<IndexCheck?> ChangeAsync(Func<TypedIndex, ulong, IndexCheck?> change) => steps.RetryAsync(() => store.ChangeAsync(async transaction =>
+        catch (RaftKvException e) when (Obstacles.Of(e) is Obstacle.Full or Obstacle.Denied)
         {
-            var known = await store.ReadIndexesAsync(transaction).ConfigureAwait(false);
-            if (known.Stored.FindSame(index) is not { IsReady: true } current)
-                return null;
-            var view = shape.ViewOf(current);
-            var next = change(view, known.Entry!.Value.Revision);
-            if (next?.State != view.Check?.State)
-                transaction.Put(store.Keys.Definitions, known.Stored.With(Replace(current, view.Check, next)).ToBytes());
-            return next;
-        }, cancellationToken));
+            // A full tenant and a token that only reads still need their indexes.
+            var mismatch = await store.FindMismatchAsync(steps, index, CheckState.Pending, cancellationToken).ConfigureAwait(false);
+            shape.ViewOf(store.Cached?.Stored.FindSame(index) ?? index).State = mismatch is null ? CheckState.Passed : CheckState.Pending;
+            return mismatch;
+        }
     }
 
     /// <summary>Refuses a record that its own type would not find, and returns the definitions without the checks that the record ends.</summary>
@@ -80,6 +63,40 @@ internal static class IndexChecks
         if (stored != step.Stored)
             transaction.Put(store.Keys.Definitions, stored.ToBytes());
         return count;
+    }
+
+    private static async Task<string?> CheckAndStoreAsync(
+        this RecordStore store, IndexSteps steps, IndexDefinition index, CancellationToken cancellationToken)
+    {
+        var shape = store.Shape!;
+        for (var walks = 0; walks < MaxWalks; walks++)
+        {
+            var begun = await ChangeAsync((view, revision) => view.Check ?? new(view.Forms, revision, view.State)).ConfigureAwait(false);
+            if (begun is null or { State: CheckState.Passed })
+                return null;
+            var mismatch = await store.FindMismatchAsync(steps, index, begun.State, cancellationToken).ConfigureAwait(false);
+            var result = begun with { State = mismatch is null ? CheckState.Passed : CheckState.Pending };
+            var ended = await ChangeAsync((view, _) => view.Check?.Since == begun.Since && view.State != CheckState.Passed ? result : view.Check)
+                .ConfigureAwait(false);
+            if (ended?.State == CheckState.Passed)
+                return null;
+            if (mismatch is not null)
+                return mismatch;
+        }
+
+        return $"cannot answer the type {shape.Type.Type.Name} while an import or another version of the type writes its properties differently";
+
+        Task<IndexCheck?> ChangeAsync(Func<TypedIndex, ulong, IndexCheck?> change) => steps.RetryAsync(() => store.ChangeAsync(async transaction =>
+        {
+            var known = await store.ReadIndexesAsync(transaction).ConfigureAwait(false);
+            if (known.Stored.FindSame(index) is not { IsReady: true } current)
+                return null;
+            var view = shape.ViewOf(current);
+            var next = change(view, known.Entry!.Value.Revision);
+            if (next?.State != view.Check?.State)
+                transaction.Put(store.Keys.Definitions, known.Stored.With(Replace(current, view.Check, next)).ToBytes());
+            return next;
+        }, cancellationToken));
     }
 
     private static IndexDefinition Replace(IndexDefinition index, IndexCheck? old, IndexCheck? next) =>

@@ -129,7 +129,7 @@ internal sealed class PropertyProbe
 
     private static string? SampleOf(JsonTypeInfo type, int depth) => type.Kind switch
     {
-        JsonTypeInfoKind.None => SamplesOf(type).Concat(SamplesOf(FieldKind.Other))
+        JsonTypeInfoKind.None => SamplesOf(type, ^1).Concat(SamplesOf(FieldKind.Other))
             .FirstOrDefault(json => Try(() => JsonSerializer.Deserialize(json, type)) is not null),
         JsonTypeInfoKind.Dictionary => "{}",
         JsonTypeInfoKind.Enumerable => $"[{(depth > 0 ? SampleOf(ChildOf(type, null)!, depth - 1) : null)}]",
@@ -137,10 +137,12 @@ internal sealed class PropertyProbe
         _ => $"{{{string.Join(',', MembersOf(FamilyOf(type).First(), _ => true, depth - 1))}}}",
     };
 
-    private static string[] SamplesOf(JsonTypeInfo type)
+    /// <summary>Of an enum, the first member is the same in most versions, and the last one is seldom the default.</summary>
+    private static string[] SamplesOf(JsonTypeInfo type, Index member)
     {
-        if (Plain(type.Type) is not { IsEnum: true } values || Enum.GetNames(values) is not [.., var name])
+        if (Plain(type.Type) is not { IsEnum: true } values || Enum.GetNames(values) is not [_, ..] names)
             return SamplesOf(KindOf(type));
+        var name = names[member];
         return [((Enum)Enum.Parse(values, name)).ToString("D"), $"\"{name}\"", $"\"{JsonNamingPolicy.CamelCase.ConvertName(name)}\""];
     }
 
@@ -156,7 +158,7 @@ internal sealed class PropertyProbe
 
     /// <summary>Lists the samples that read as other values. An enum's values are left out, so that a new member changes nothing.</summary>
     private IEnumerable<string> FindChanges(PathStep step) => IsComputed(step) ? FindInfluences(step).Append("computed") :
-        from sample in SamplesOf(step.Type).Index()
+        from sample in SamplesOf(step.Type, 0).Index()
         from value in step.Properties.Length == 0 ? [Try(() => Write(step, JsonSerializer.Deserialize(sample.Item, step.Type)))]
             : step.Properties.Select(pair => Read(step, pair.Type, Member(step.Name!, sample.Item)))
         let encoded = Field.Encode(JsonElement.Parse(value ?? sample.Item))

@@ -2,7 +2,7 @@ using System.Text.Json;
 
 namespace RaftKv.Hosting.Indexes;
 
-/// <summary>A stored index as one type of the application sees it. Immutable.</summary>
+/// <summary>A stored index as one type of the application sees it. Thread-safe.</summary>
 internal sealed class TypedIndex
 {
     /// <summary>A type without the property reads no value that could differ.</summary>
@@ -19,7 +19,8 @@ internal sealed class TypedIndex
         _known = [.. all.Where(pair => pair.Property is not null).Select(pair => (pair.Field, pair.Property!))];
         Forms = Array.ConvertAll(all, pair => pair.Property?.FormOf(pair.Field) ?? Unknown);
         Check = index.Checks?.FirstOrDefault(check => check.Forms.SequenceEqual(Forms));
-        State = index.Checks is null ? CheckState.Presumed : Check?.State ?? CheckState.Pending;
+        State = _known.Length == 0 && Check is null ? CheckState.Passed
+            : index.Checks is null ? CheckState.Presumed : Check?.State ?? CheckState.Pending;
         AlwaysFits = _known.All(pair => pair.Property.AlwaysFits(pair.Field));
         CanRevoke = index.Checks?.Any(check => check.Forms.Where((form, i) => form != Forms[i] && !form.TakesAll()).Any()) == true;
         MisreadField = Array.Find(_known, pair => pair.Property.Misreads(pair.Field)).Field;
@@ -30,7 +31,8 @@ internal sealed class TypedIndex
     /// <summary>The stored comparison for this type; null if there is none.</summary>
     public IndexCheck? Check { get; }
 
-    public CheckState State { get; }
+    /// <summary>Set only for a result that cannot be stored. It lasts until the definitions change.</summary>
+    public CheckState State { get; set; }
 
     /// <summary>True if a record that this type has written needs no comparison.</summary>
     public bool AlwaysFits { get; }

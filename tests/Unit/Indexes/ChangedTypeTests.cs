@@ -95,6 +95,16 @@ public class ChangedTypeTests
     }
 
     [Fact]
+    public async Task A_full_tenant_answers_a_type_whose_check_it_cannot_store()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await Open<Box<int>>(t.Tenant).AddIndexAsync("n", ["Value"]);
+        await Open<Box<int>>(t.Tenant).PutAsync("1", new(7));
+        await t.Node.Tenants.AlterAsync(IndexedTenant.Name, s => s with { MaxBytes = 10 });
+        Assert.Equal("1", await KeysAsync(Open<Box<int?>>(t.RemoteTenant), 7));
+    }
+
+    [Fact]
     public async Task An_entry_that_another_runtime_has_folded_is_replaced()
     {
         await using var t = await IndexedTenant.StartAsync(hasIndexes: false);

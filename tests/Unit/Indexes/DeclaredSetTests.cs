@@ -94,6 +94,20 @@ public class DeclaredSetTests
     }
 
     [Fact]
+    public async Task An_import_does_not_pass_a_missing_unique_index()
+    {
+        await using var t = await IndexedTenant.StartAsync(records: 1, hasIndexes: false);
+        await t.People.PutAsync("twin", new Person("0@x"));
+        using var file = new MemoryStream();
+        await t.Node.ExportAsync(file, new() { Tenant = IndexedTenant.Name });
+        file.Position = 0;
+        using var declared = t.Node.Tenants.DeclareRecords("p/", PersonJson.Default.Person, Declare);
+        var error = await Record.ExceptionAsync(() => t.Node.ImportAsync(file, new() { Tenant = "default" }));
+        Assert.Contains("unique", error?.Message, StringComparison.Ordinal);
+        Assert.Equal(1, await t.Cluster.Tenant.CountAsync(KeyRange.Prefix("p/")));
+    }
+
+    [Fact]
     public async Task A_client_with_the_token_of_a_tenant_keeps_that_tenant()
     {
         await using var t = await IndexedTenant.StartAsync(records: 2, hasIndexes: false);
