@@ -1,4 +1,6 @@
 using System.Buffers;
+using System.Runtime.InteropServices;
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 
@@ -81,7 +83,10 @@ internal sealed record IndexField(string?[] Path, FieldKind Kind, bool AnyCase, 
         // The last match counts, as in the serializer.
         foreach (var property in parent.EnumerateObject())
         {
-            if (property.Name.Equals(name, StringComparison.OrdinalIgnoreCase))
+            // The usual name needs no string.
+            var raw = JsonMarshal.GetRawUtf8PropertyName(property);
+            if (Ascii.IsValid(raw) && !raw.Contains((byte)'\\') ? Ascii.EqualsIgnoreCase(raw, name)
+                : property.Name.Equals(name, StringComparison.OrdinalIgnoreCase))
                 child = property.Value;
         }
 
