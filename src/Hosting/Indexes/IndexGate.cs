@@ -120,7 +120,12 @@ internal static class IndexGate
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellationToken.ThrowIfCancellationRequested();
             if (!job.Ended.IsCompleted)
+            {
+                // The next call reads the definitions, and so reports an outage as one.
+                store.Forget();
                 throw job.EarlierFailure is { } earlier ? Explain(earlier) : notReady;
+            }
+
             // The next attempt meets an outage or the quota of operations itself.
             if (await job.Ended.ConfigureAwait(false) is { } failure && goesOn?.Invoke(failure) != true
                 && (failure is UnavailableException { Cause: UnavailableCause.Maintenance or UnavailableCause.Stopping }
