@@ -13,13 +13,15 @@ public static class RecordsCommand
     private static readonly string[] EngineNames = ["RaftKv", "SQLite", "LiteDB"];
 
     /// <summary>A row measures the first engines of the list. The writes follow the reads, whose checks expect only the loaded records.</summary>
-    private static readonly (string Step, string Title, int Engines)[] Rows =
+    private static readonly Row[] Rows =
     [
-        ("lookup", "lookup by a unique index", 3),
-        ("page", "page of 50", 3),
-        ("write", "synced write with two indexes, 64 callers", 2),
-        ("ranges", "transaction on one of 64 disjoint ranges", 1),
-        ("spread-ranges", "the same over four partitions", 1),
+        new("lookup", "lookup by a unique index", 3),
+        new("page", "page of 50", 3),
+        new("count", "count of 10,000 hits", 2),
+        new("oldest", "oldest live record, while 1,000 expire each second", 1, Baseline: "oldest-lasting"),
+        new("write", "synced write with two indexes, 64 callers", 2),
+        new("ranges", "transaction on one of 64 disjoint ranges", 1),
+        new("spread-ranges", "the same over four partitions", 1),
     ];
 
     /// <summary>Creates the command.</summary>
@@ -29,7 +31,13 @@ public static class RecordsCommand
         var records = new Option<int>("--records") { Description = "number of records", DefaultValueFactory = _ => 1_000_000 };
         var rounds = new Option<int>("--rounds") { Description = "measurements of each engine in each row", DefaultValueFactory = _ => 5 };
         var seconds = new Option<double>("--seconds") { Description = "duration of a measurement", DefaultValueFactory = _ => 1 };
-        var command = new Command("records", "measure indexed records beside SQLite and LiteDB, in turns") { program, records, rounds, seconds };
+        var only = new Option<string[]>("--rows") { Description = "measure only these rows", AllowMultipleArgumentsPerToken = true }
+            .AcceptOnlyFromAmong([.. Rows.Select(row => row.Step)]);
+        var against = new Option<FileInfo>("--against") { Description = "the worker of another build, in place of the peers" }.AcceptExistingOnly();
+        var command = new Command("records", "measure indexed records beside SQLite and LiteDB, in turns")
+        {
+            program, records, rounds, seconds, only, against,
+        };
         command.SetAction(async (parsed, cancellation) =>
         {
             var count = parsed.GetValue(records);
@@ -38,13 +46,19 @@ public static class RecordsCommand
             if (parsed.GetValue(rounds) < 1 || parsed.GetValue(seconds) <= 0)
                 return Fail("--rounds and --seconds must be above 0");
 
-            var (directory, port) = (Directory.CreateTempSubdirectory("raftkv-records-"), LoopbackPorts.Free(1)[0]);
-            var workers = Array.ConvertAll(EngineNames, name => new WorkerProcess(
-                name, $"records {name} \"{directory.CreateSubdirectory(name).FullName}\" {count} {port}", parsed.GetValue(program)!.FullName));
+            var (own, other) = (parsed.GetValue(program)!, parsed.GetValue(against));
+            Row[] rows = [.. Rows.Where(row => parsed.GetValue(only) is not { Length: > 0 } steps || steps.Contains(row.Step))
+                .Select(row => other is null ? row : row with { Engines = 2 })];
+            (string Name, string Engine, FileInfo File)[] engines = other is null
+                ? [.. EngineNames.Take(rows.Max(row => row.Engines)).Select(name => (name, name, own))]
+                : [("RaftKv", "RaftKv", own), ("other build", "RaftKv", other)];
+            var (directory, ports) = (Directory.CreateTempSubdirectory("raftkv-records-"), LoopbackPorts.Free(engines.Length));
+            WorkerProcess[] workers = [.. engines.Select((each, i) => new WorkerProcess(
+                each.Name, $"records {each.Engine} \"{directory.CreateSubdirectory(each.Name).FullName}\" {count} {ports[i]}", each.File.FullName))];
             try
             {
                 await Task.WhenAll(workers.Select(LoadAsync)).WaitAsync(cancellation);
-                await MeasureAsync(workers, count, parsed.GetValue(rounds), parsed.GetValue(seconds)).WaitAsync(cancellation);
+                await MeasureAsync(workers, rows, count, parsed.GetValue(rounds), parsed.GetValue(seconds)).WaitAsync(cancellation);
                 return 0;
             }
             catch (Exception e) when (e is InvalidOperationException or IOException)
@@ -66,32 +80,35 @@ public static class RecordsCommand
         await Console.Error.WriteLineAsync($"{worker.Name} has loaded its records in {await AskAsync(worker, "load"):N0} s");
     }
 
-    private static async Task MeasureAsync(WorkerProcess[] workers, int records, int rounds, double seconds)
+    private static async Task MeasureAsync(WorkerProcess[] workers, Row[] rows, int records, int rounds, double seconds)
     {
         Console.WriteLine($"| calls a second, {records:N0} records | engine | median | lowest | highest | RaftKv / engine |");
         Console.WriteLine("|---|---|--:|--:|--:|--:|");
-        foreach (var (step, title, engines) in Rows)
+        foreach (var (step, title, engines, baseline) in rows)
         {
-            var turns = Array.ConvertAll(workers[..engines], worker => (Worker: worker, Rates: new List<double>()));
+            var turns = workers[..engines].Select(worker => (worker.Name, Worker: worker, Step: step, Rates: new List<double>())).ToList();
+            if (baseline is not null)
+                turns.Add(("RaftKv without expiry", workers[0], baseline, []));
             for (var round = -WarmUpRounds; round < rounds; round++)
             {
-                foreach (var (worker, rates) in round % 2 == 0 ? turns : Enumerable.Reverse(turns))
+                foreach (var (_, worker, asked, rates) in round % 2 == 0 ? turns : Enumerable.Reverse(turns))
                 {
-                    var rate = await AskAsync(worker, step, seconds);
+                    var rate = await AskAsync(worker, asked, seconds);
                     if (round >= 0)
                         rates.Add(rate);
                 }
             }
 
-            foreach (var (worker, rates) in turns)
+            foreach (var (name, _, _, rates) in turns)
             {
-                var ratio = worker == workers[0] ? "" : $"{Median.Of(turns[0].Rates) / Median.Of(rates):N2}";
-                Console.WriteLine($"| {title} | {worker.Name} | {Median.Of(rates):N0} | {rates.Min():N0} | {rates.Max():N0} | {ratio} |");
+                var ratio = rates == turns[0].Rates ? "" : $"{Median.Of(turns[0].Rates) / Median.Of(rates):N2}";
+                Console.WriteLine($"| {title} | {name} | {Median.Of(rates):N0} | {rates.Min():N0} | {rates.Max():N0} | {ratio} |");
             }
         }
 
         Console.WriteLine();
-        Console.WriteLine($"log entries for each write: {await AskAsync(workers[0], "entries"):N3}");
+        if (Array.Exists(rows, row => row.Step == "write"))
+            Console.WriteLine($"log entries for each write: {await AskAsync(workers[0], "entries"):N3}");
         Console.WriteLine($"repeated delegates on disjoint ranges: {await AskAsync(workers[0], "repeats"):N0}");
     }
 
@@ -103,4 +120,6 @@ public static class RecordsCommand
         Console.Error.WriteLine(reason);
         return 1;
     }
+
+    private sealed record Row(string Step, string Title, int Engines, string? Baseline = null);
 }

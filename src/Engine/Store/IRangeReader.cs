@@ -15,6 +15,11 @@ public interface IRangeReader
     /// <summary>Appends the next key to <paramref name="keys"/>. False at the end of the space, and after a change of it.</summary>
     bool TryListNext(PooledBuffer keys, out DiskRecord record);
 
+    /// <summary>Counts the next keys of a forward reader. False if the space has changed since the reader was opened.</summary>
+    /// <param name="end">Exclusive end; empty for none.</param>
+    /// <param name="last">Gets the last visited key if the range has more than <paramref name="maxKeys"/>.</param>
+    bool TryCount(ReadOnlySpan<byte> end, int maxKeys, ref KeyTally tally, PooledBuffer last);
+
     /// <summary>
     /// Copies listed records, which it may reorder. False if the space has changed since the reader was opened, or if a record is neither in
     /// memory nor intact in the system's page cache.

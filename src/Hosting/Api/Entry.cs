@@ -15,6 +15,9 @@ public readonly record struct Entry(ReadOnlyMemory<byte> Value, ulong Revision, 
 
     /// <summary>The value as UTF-8 text.</summary>
     public string Text => Encoding.UTF8.GetString(Value.Span);
+
+    /// <summary>True if the key ends with a lease.</summary>
+    internal bool IsLeased { get; init; }
 }
 
 /// <summary>A record with a typed value.</summary>

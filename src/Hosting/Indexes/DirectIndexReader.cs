@@ -1,155 +1,147 @@
 using System.Runtime.CompilerServices;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Hosting.Indexes;
 
-/// <summary>Reads an index outside a transaction: first the entries, then their records.</summary>
+/// <summary>Turns reads of entries into pages of records, outside a transaction. An object serves one call.</summary>
 /// <remarks>
 /// Invariant: a part shows the moment at which its entries were read. Each record either has the hash that its entry names, or was read
 /// together with the entries (<c>IndexLoadTests</c>).
 /// </remarks>
-internal sealed class DirectIndexReader(RecordStore store, IndexQuery query) : IndexReader(store, query)
+internal sealed class DirectIndexReader(RecordStore store, IndexQuery query)
 {
-    private const int FirstScanEntries = 10, MaxScanEntries = 100;
+    private const int FirstScanEntries = 10, MaxScanEntries = 100, MaxEntries = 1_000, MaxSpareEntries = 1_000;
+
+    /// <summary>Repeating a read of so many entries costs less than deleting the stale ones first.</summary>
+    private const int ShortRead = 100;
+
+    /// <summary>Entries beyond the page with which a reader begins to overtake expiring records.</summary>
+    private const int SpareAtExpiry = 32;
 
     private readonly TenantClient _client = store.Client.Pin();
+    private StaleEntries? _stale;
     private int _maxEntries = int.MaxValue;
     private bool _hasRead;
+
+    /// <summary>True if a page ends after one part, even if stale entries leave it empty. Such a reader deletes nothing.</summary>
+    public bool ReadsOnce { get; init; }
 
     /// <summary>Lists records in growing pages.</summary>
     public async IAsyncEnumerable<KeyEntry> ScanAsync(ScanOptions options, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        var left = options.Limit == 0 ? long.MaxValue : options.Limit;
-        for (var size = FirstScanEntries; left > 0; size = Math.Min(size * 2, MaxScanEntries))
+        var (listed, total) = (new ListedRecords(), options.Limit == 0 ? int.MaxValue : options.Limit);
+        for (var size = FirstScanEntries; listed.Count < total; size = Math.Min(size * 2, MaxScanEntries))
         {
-            var limit = (int)Math.Min(options.PageSize == 0 ? size : options.PageSize, left);
+            var limit = Math.Min(options.PageSize == 0 ? size : options.PageSize, total - listed.Count);
             var page = await GetPageAsync(options with { Limit = limit }, cancellationToken).ConfigureAwait(false);
-            foreach (var record in page.Items)
+            foreach (var record in page.Items.Where(record => listed.Add(record.Key)))
                 yield return record;
-            left = page.Continuation is null ? 0 : left - page.Items.Count;
+            if (page.Continuation is null)
+                break;
             options = options with { Continuation = page.Continuation };
         }
     }
 
-    protected override ValueTask<IndexPart> ReadAsync(ScanOptions options, CancellationToken cancellationToken) => _hasRead
-        ? _client.SendPageAsync(isLater: true, () => ReadPartAsync(options, cancellationToken), options.Timeout, cancellationToken)
-        : ReadPartAsync(options, cancellationToken);
-
-    private async ValueTask<IndexPart> ReadPartAsync(ScanOptions options, CancellationToken cancellationToken)
+    /// <summary>Returns the next records, with their whole keys. A given timeout is for the whole page, and the default one for each part.</summary>
+    public async ValueTask<RangePage<KeyEntry>> GetPageAsync(ScanOptions options, CancellationToken cancellationToken)
     {
-        _hasRead = true;
-        var isStale = options.Consistency == ReadConsistency.Stale;
+        var (limit, timeout, began) = (options.PageLimit, options.Timeout ?? _client.Timeout, _client.Clock.GetTimestamp());
+        var records = new List<KeyEntry>(Math.Min(limit, MaxEntries));
+        var parts = new IndexParts(store, query, _client.AdmitOnce(timeout));
+        var (spare, rounds, left) = (0, 0, timeout);
+        ReadOnlyMemory<byte>[]? expected = null;
+        ListedRecords? listed = null;
         while (true)
         {
-            // A lagging replica could hold a half-built index, so even a stale read asks for current keys.
-            options = options with { Limit = Math.Min(options.Limit, _maxEntries), Consistency = ReadConsistency.Linearizable };
+            var (kept, wanted) = (records.Count, Math.Min(limit - records.Count, MaxEntries));
+            var next = options with { Limit = Math.Min(wanted + spare, _maxEntries), PageSize = 0, Timeout = left };
+            IndexPart part;
             try
             {
-                var part = await TryReadApartAsync(options, isStale, cancellationToken).ConfigureAwait(false);
-                return part is { } read && (isStale || MatchesHashes(read))
-                    ? read
-                    : await ReadTogetherAsync(options, part?.Owners ?? [], cancellationToken).ConfigureAwait(false);
+                var waits = rounds++ == 0 && _hasRead;
+                _hasRead = true;
+                part = await (waits ? ReadLaterAsync(parts, next, options.Timeout, cancellationToken)
+                    : parts.ReadAsync(next, expected, cancellationToken)).ConfigureAwait(false);
+                if (waits && options.Timeout is null)
+                    began = _client.Clock.GetTimestamp();
             }
-            catch (LimitExceededException) when (options.Limit > 1)
+            catch (LimitExceededException) when (next.Limit > 1)
             {
-                _maxEntries = options.Limit / 2;
+                (_maxEntries, expected) = (next.Limit / 2, null);
+                continue;
+            }
+
+            var (used, unsure, expired) = Collect(part, records, limit, listed);
+            var (entries, found) = (part.Window.Entries, records.Count - kept);
+            var through = used < entries.Count ? entries[used - 1].Key : part.Window.Through;
+            var isShort = found < wanted && through is not null && !ReadsOnce;
+            var canGrow = spare < MaxSpareEntries && next.Limit < _maxEntries;
+            // A long run of stale entries is passed in several moments anyway.
+            var isSure = unsure is null || options.Consistency == ReadConsistency.Stale || (isShort && found == 0 && spare == MaxSpareEntries);
+            var repeats = !isSure || (isShort && canGrow);
+            if (expired is not null && !ReadsOnce && (!repeats || used > ShortRead))
+                await (_stale ??= new()).TryDeleteAsync(parts.Client, expired, left, cancellationToken).ConfigureAwait(false);
+            if (repeats)
+            {
+                // A longer read replaces this one. A read of only the rest would miss or repeat a record that has moved meanwhile.
+                records.RemoveRange(kept, found);
+
+                // An entry that has just ended with its record, or was deleted here, is missing in another plain read.
+                var mayBeGone = expired is not null && rounds == 1 && (part.Together is null || used > ShortRead);
+                var least = expired is null || mayBeGone ? (2 * (used - found)) + 1 : SpareAtExpiry;
+                spare = ReadsOnce ? 0 : Math.Min(Math.Max(4 * spare, least), MaxSpareEntries);
+                expected = isSure || mayBeGone || (isShort && canGrow && found == 0) ? null : part.Owners;
+            }
+            else
+            {
+                options = options with { Continuation = through is { } last ? Continuations.Encode(last.Span) : null };
+                if (ReadsOnce || through is null || records.Count == limit)
+                    return new RangePage<KeyEntry> { Items = records, Continuation = options.Continuation };
+                (listed, expected) = (listed ?? new(), null);
+                for (var i = kept; i < records.Count; i++)
+                    listed.Add(records[i].Key);
+                if (options.Timeout is null)
+                    (began, rounds, parts) = (_client.Clock.GetTimestamp(), 0, new IndexParts(store, query, _client.AdmitOnce(timeout)));
+            }
+
+            left = timeout - _client.Clock.GetElapsedTime(began);
+            if (left <= TimeSpan.Zero)
+            {
+                throw isSure
+                    ? new UnavailableException(UnavailableCause.Other, "The page of the index was not read within the timeout.")
+                    : new TransactionConflictException(unsure!.Value, rounds, timeout - left);
             }
         }
     }
 
-    private static bool MatchesHashes(IndexPart part, Dictionary<ReadOnlyMemory<byte>, Entry?>? exempt = null)
+    private ValueTask<IndexPart> ReadLaterAsync(IndexParts parts, ScanOptions options, TimeSpan? limit, CancellationToken token) =>
+        _client.SendPageAsync(isLater: true, () => parts.ReadAsync(options, null, token), limit, token);
+
+    /// <summary>Adds the hits of a part to a page.</summary>
+    /// <returns>The number of entries passed, a record that may be of another moment, and the passed entries of expired records.</returns>
+    private (int Used, ReadOnlyMemory<byte>? Unsure, List<KeyEntry>? Expired) Collect(
+        IndexPart part, List<KeyEntry> records, int limit, ListedRecords? listed)
     {
-        for (var i = 0; i < part.Owners.Length; i++)
+        var (used, unsure, expired) = (0, default(ReadOnlyMemory<byte>?), default(List<KeyEntry>));
+        for (; used < part.Owners.Length && records.Count < limit; used++)
         {
-            if (!(part.Records[i] is { } record && RecordKeys.IsWrittenFor(part.Entries.Items[i], record))
-                && exempt?.ContainsKey(part.Owners[i]) != true)
-                return false;
-        }
-
-        return true;
-    }
-
-    /// <summary>Uses two plain reads. Returns null if the cached definitions do not serve, or the entries need several requests.</summary>
-    private async ValueTask<IndexPart?> TryReadApartAsync(ScanOptions options, bool isStale, CancellationToken cancellationToken)
-    {
-        if (Store.Cached is not { } known || TryResolve(known, options) is not { } range || !CanReadApart())
-            return null;
-        var read = new ReadOptions { Timeout = options.Timeout };
-        var entries = range.IsSingle
-            ? PageOf(range, await _client.GetAsync(range.Range.From, read, cancellationToken).ConfigureAwait(false))
-            : await TryScanAsync(range.Range, options, isStale, cancellationToken).ConfigureAwait(false);
-        if (entries is null)
-            return null;
-        var owners = OwnersOf(entries);
-        var records = await ReadRecordsAsync([.. owners, Store.Keys.Definitions], read, cancellationToken).ConfigureAwait(false);
-        return known.IsSame(records[^1]) && CanReadApart() ? new IndexPart(range.Index, entries, owners, records) : null;
-
-        bool CanReadApart() => range.IsSingle || isStale || _client.Keys.Partitions == 1 || Store.Keys.HasTag;
-    }
-
-    /// <summary>Returns null if a partition has answered in pieces, as it does for long entries or from a slow disk.</summary>
-    private async ValueTask<RangePage<KeyEntry>?> TryScanAsync(KeyRange range, ScanOptions options, bool isStale, CancellationToken token)
-    {
-        var scan = _client.Scan(range, options with { Continuation = null, Limit = options.Limit + 1, PageSize = options.Limit + 1 }, token);
-        var page = await KeyScans.ReadPageAsync(scan, options.Limit).ConfigureAwait(false);
-        return scan.HasLaterPages && !isStale ? null : page;
-    }
-
-    private EntryRange? TryResolve(KnownIndexes known, ScanOptions options)
-    {
-        try
-        {
-            return Query.Resolve(Store, known.Stored, options, null);
-        }
-        catch (Exception e) when (e is ArgumentException or IndexNotReadyException)
-        {
-            // Only current definitions can refuse a read.
-            return null;
-        }
-    }
-
-    /// <summary>
-    /// Reads the entries at one moment with the records of the previous round. A transaction that followed its entries to their records would
-    /// repeat at each new record, and never end in a busy index.
-    /// </summary>
-    private async ValueTask<IndexPart> ReadTogetherAsync(ScanOptions options, ReadOnlyMemory<byte>[] expected, CancellationToken cancellationToken)
-    {
-        var (began, timeout) = (_client.Clock.GetTimestamp(), options.Timeout ?? _client.Timeout);
-        for (var rounds = 1; ; rounds++)
-        {
-            var (index, entries, values) = await _client.ReadAtOneMomentAsync(async transaction =>
+            var (entry, owner, record) = (part.Window.Entries[used], part.Owners[used], part.Records[used]);
+            var hasHash = record is { } stored && RecordKeys.IsWrittenFor(entry, stored);
+            if (!hasHash && part.Together?.ContainsKey(owner) is not true)
+                unsure ??= owner;
+            if (hasHash || store.Keys.IsHit(part.Ranges.Index, entry, record))
             {
-                var (found, page) = await new TransactionIndexReader(Store, Query, transaction)
-                    .ReadEntriesAsync(options with { Timeout = null }).ConfigureAwait(false);
-                return (found, page, await transaction.GetPlainAsync(expected).ConfigureAwait(false));
-            }, new RequestOptions { Timeout = timeout }, cancellationToken).ConfigureAwait(false);
-            var together = expected.Zip(values).DistinctBy(pair => pair.First, KeyComparer.Instance).ToDictionary(KeyComparer.Instance);
-            var owners = OwnersOf(entries);
-            var others = Array.FindAll(owners, owner => !together.ContainsKey(owner));
-            var later = new Queue<Entry?>(await ReadRecordsAsync(others, new() { Timeout = timeout }, cancellationToken).ConfigureAwait(false));
-            var part = new IndexPart(
-                index, entries, owners, Array.ConvertAll(owners, owner => together.TryGetValue(owner, out var record) ? record : later.Dequeue()));
-            if (MatchesHashes(part, together))
-                return part;
-            if (rounds > 1 && _client.Clock.GetElapsedTime(began) is var time && time > timeout)
-                throw new TransactionConflictException(others[0], rounds, time);
-            expected = owners;
+                var hit = new KeyEntry(owner, record!.Value);
+                if (listed?.Contains(owner) is not true && part.Ranges.IsFirstHit(store.Keys, entry.Key, hit))
+                    records.Add(hit);
+            }
+            else if (entry.Entry.ExpiresAt is not null)
+            {
+                (expired ??= []).Add(entry);
+            }
         }
-    }
 
-    /// <summary>Waits for the quota of operations, which the read of the entries may have used up.</summary>
-    private async ValueTask<IReadOnlyList<Entry?>> ReadRecordsAsync(ReadOnlyMemory<byte>[] keys, ReadOptions options, CancellationToken token)
-    {
-        try
-        {
-            return await _client.GetPlainAsync(keys, options, token).ConfigureAwait(false);
-        }
-        catch (QuotaExceededException e) when (e.Quota == TenantQuota.Operations)
-        {
-            return await _client.SendPageAsync(isLater: true, () => _client.GetPlainAsync(keys, options, token), options.Timeout, token)
-                .ConfigureAwait(false);
-        }
+        return (used, unsure, expired);
     }
 }

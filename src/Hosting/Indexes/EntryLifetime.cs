@@ -1,35 +1,96 @@
+using System.Buffers.Binary;
 using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Hosting.Indexes;
 
-/// <summary>Decides how long the entries of a record live.</summary>
-/// <remarks>Invariant: an entry never expires before its record (<c>RecordSetTests</c>).</remarks>
+/// <summary>The expiry of a record's entries.</summary>
+/// <param name="Options">Options of their puts.</param>
+/// <param name="Excess">Longest time by which they outlive the record; null if it is unknown, or they do not expire.</param>
+internal readonly record struct EntryExpiry(WriteOptions Options, TimeSpan? Excess = null);
+
+/// <summary>Decides how long the entries of a record live, and what an entry proves about its record. See docs/inside/index-reads.md.</summary>
+/// <remarks>Invariant: in one partition a new entry ends with its record, and in several after it (<c>ExpiringRecordTests</c>).</remarks>
 internal static class EntryLifetime
 {
     // Two groups stamp a transaction at different times, and each log time can run 1 % fast or slow.
     private const int DriftDivisor = 40;
+
+    // Persisted: the mark in the first four bytes of an entry. Its low bits are 0 for no excess, or n for up to 2^n seconds.
+    private const uint Mark = 0xE7A15C40, ExcessMask = 0x3F;
+    private const int MarkLevel = 6;
+
     private static readonly TimeSpan Margin = TimeSpan.FromSeconds(30);
 
+    /// <summary>An entry that cannot join its record's lease gets this time to live, so that readers check and remove it.</summary>
+    private static readonly TimeSpan BeyondAnyLease = TimeSpan.FromDays(36_500);
+
+    /// <summary>True if records, entries and definitions are in one partition now.</summary>
+    public static bool IsInOnePartition(this RecordStore store) => store.Client.Keys.Partitions == 1 || store.Keys.HasTag;
+
     /// <summary>Returns the expiry for the entries of a record that has been read.</summary>
-    public static WriteOptions ExpiryOfEntries(this RecordStore store, ReadOnlyMemory<byte> key, Entry? record)
+    public static EntryExpiry ExpiryOfEntries(this RecordStore store, ReadOnlyMemory<byte> key, Entry? record)
     {
         if (record?.ExpiresAt is not { } end)
-            return default;
-        var time = store.Client.Executor.TimeOf(store.Client.RouteOf(key.Span).Group);
-        var left = end - DateTimeOffset.FromUnixTimeMilliseconds(time.Now == 0 ? store.Client.WallNow : time.ToWall(time.Now));
+            return record is { IsLeased: true } ? new(new WriteOptions { ExpiresAfter = BeyondAnyLease }) : default;
+        var left = end - store.NowAt(key);
         return Outlasting(left > TimeSpan.Zero ? left : TimeSpan.Zero);
     }
 
     /// <summary>Returns the expiry for the entries of a record that is about to be written.</summary>
-    public static WriteOptions ExpiryOfEntries(this RecordStore store, TenantTransaction transaction, byte[] key, WriteOptions options)
+    public static EntryExpiry ExpiryOfEntries(this RecordStore store, TenantTransaction transaction, byte[] key, WriteOptions options)
     {
         if (options.KeepExpiry && transaction.Writes.TryGetValue(key, out var earlier))
             options = earlier.Options;
         return options.KeepExpiry ? store.ExpiryOfEntries(key, transaction.Reads.GetValueOrDefault(key))
-            : options.ExpiresAfter is { } time ? Outlasting(time)
-            : new WriteOptions { Lease = options.Lease };
+            : options.ExpiresAfter is not { } time ? new(new WriteOptions { Lease = options.Lease })
+            : store.IsInOnePartition() ? new(new WriteOptions { ExpiresAfter = time }, TimeSpan.Zero)
+            : Outlasting(time);
     }
 
-    private static WriteOptions Outlasting(TimeSpan time) =>
-        time > TimeSpan.MaxValue / 2 ? default : new WriteOptions { ExpiresAfter = time + (time / DriftDivisor) + Margin };
+    /// <summary>Writes an entry. A known excess replaces the first half of the hash in its value.</summary>
+    public static void PutEntry(this RecordStore store, TenantTransaction transaction, byte[] key, byte[] value, EntryExpiry expiry)
+    {
+        if (expiry.Excess is { } excess && store.Client.Executor.FeatureLevel >= MarkLevel)
+            BinaryPrimitives.WriteUInt32BigEndian(value, Mark | (excess == TimeSpan.Zero ? 0 : (uint)Math.Ceiling(Math.Log2(excess.TotalSeconds))));
+        transaction.Put(key, value, expiry.Options);
+    }
+
+    /// <summary>True if only the second half of an entry's hash is valid.</summary>
+    public static bool IsMarked(Entry entry) => ExcessSecondsOf(entry) is not null;
+
+    /// <summary>True if an entry ends too early for its record. A move or a restore converts equal times separately, so they can differ.</summary>
+    public static bool EndsBefore(Entry entry, Entry record) => !record.IsLeased
+        && (record.ExpiresAt ?? DateTimeOffset.MaxValue) - entry.ExpiresAt > TimeSpan.FromSeconds(2);
+
+    /// <summary>True if a repair should give an entry another expiry.</summary>
+    public static bool HasUnfitExpiry(this RecordStore store, Entry entry, Entry record) => record.IsLeased
+        ? !entry.IsLeased && entry.ExpiresAt is null
+        : entry.ExpiresAt.HasValue != record.ExpiresAt.HasValue || (!store.IsInOnePartition() && entry.ExpiresAt - record.ExpiresAt < Margin / 2);
+
+    /// <summary>Returns a test that is true for each entry that can be without its record within a time from now.</summary>
+    public static Func<Entry, bool> MayOutliveRecord(this RecordStore store, TimeSpan within)
+    {
+        // The rounding lets the attempts of a transaction ask for the same records.
+        var horizon = 10 * Math.Ceiling((store.NowAt(store.Keys.Definitions).ToUnixTimeSeconds() + within.TotalSeconds + Margin.TotalSeconds) / 10);
+        var isTogether = store.IsInOnePartition();
+        return entry => entry.ExpiresAt is { } end
+            && (ExcessSecondsOf(entry) is not { } excess || (!(excess == 0 && isTogether) && end.ToUnixTimeSeconds() - excess <= horizon));
+    }
+
+    private static double? ExcessSecondsOf(Entry entry) =>
+        !BinaryPrimitives.TryReadUInt32BigEndian(entry.Value.Span, out var first) || (first & ~ExcessMask) != Mark ? null
+        : first == Mark ? 0 : Math.ScaleB(1, (int)(first & ExcessMask));
+
+    private static DateTimeOffset NowAt(this RecordStore store, ReadOnlyMemory<byte> key)
+    {
+        var time = store.Client.Executor.TimeOf(store.Client.RouteOf(key.Span).Group);
+        return DateTimeOffset.FromUnixTimeMilliseconds(time.Now == 0 ? store.Client.WallNow : time.ToWall(time.Now));
+    }
+
+    private static EntryExpiry Outlasting(TimeSpan time)
+    {
+        // The clocks can use up the margin, or double it.
+        var margin = (time / DriftDivisor) + Margin;
+        return time > TimeSpan.MaxValue / 2 ? default : new(new WriteOptions { ExpiresAfter = time + margin }, 2 * margin);
+    }
 }

@@ -5,12 +5,6 @@ using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Hosting.Indexes;
 
-/// <summary>The entries that a read asks for.</summary>
-/// <param name="Index">The index.</param>
-/// <param name="Range">Keys of the entries.</param>
-/// <param name="IsSingle">True if the start of the range is its only possible key, so that a get replaces the scan.</param>
-internal readonly record struct EntryRange(IndexDefinition Index, KeyRange Range, bool IsSingle);
-
 /// <summary>A read of an index, as its caller has given it.</summary>
 /// <param name="Name">Name of the index.</param>
 /// <param name="Range">The values.</param>
@@ -20,23 +14,64 @@ internal readonly record struct IndexQuery(string Name, IndexRange Range, JsonTy
     /// <summary>Translates the values by the stored definition.</summary>
     /// <exception cref="IndexNotReadyException">The index is missing or half-built.</exception>
     /// <exception cref="ArgumentException">The values or the continuation do not fit the index.</exception>
-    public EntryRange Resolve(RecordStore store, StoredIndexes stored, ScanOptions options, TenantTransaction? transaction)
+    public EntryRanges Resolve(RecordStore store, StoredIndexes stored, ScanOptions options, TenantTransaction? transaction)
     {
         var (keys, index) = (store.Keys, store.Require(stored, Name, transaction));
         var values = Range.Values ?? [];
         if (values.Length + (Range.HasBound ? 1 : 0) > index.Fields.Length)
-            throw new ArgumentException($"The range limits more properties than the {index.Fields.Length} of the index {Name}.");
-        var head = keys.HeadOf(index.Id);
-        if (!string.IsNullOrEmpty(options.Continuation) && !Continuations.Decode(options.Continuation).StartsWith(head))
-            throw new ArgumentException($"Continuation is not one that a page of the index {Name} has returned, or the index was dropped since.");
+            throw new ArgumentException($"The range limits more properties than the {index.Fields.Length} of the index {Name}. "
+                + "For several values of one property, use AnyOf.");
+        var (head, branches) = (keys.HeadOf(index.Id), new List<EntryBranch>(1));
         using var equal = new PooledBuffer();
         equal.Write(head);
-        var isSingle = index.Unique && values.Length == index.Fields.Length && string.IsNullOrEmpty(options.Continuation);
-        for (var i = 0; i < values.Length; i++)
-            isSingle &= Write(equal, index, index.Fields[i], values[i], isBound: false) != ValueTag.Null;
-        var range = Range.HasBound ? Bounds(index, index.Fields[values.Length]).Under(equal.Span)
-            : values.Length == 0 ? keys.EntriesOf(index.Id) : KeyRange.Prefix(equal.Memory);
-        return new EntryRange(index, range.After(options), isSingle);
+        var hasNull = AddBranches(branches, equal, index, 0);
+        var isFirstPage = string.IsNullOrEmpty(options.Continuation);
+        var ranges = new EntryRanges(index, hasNull && index.Unique && Range.IsLookup ? [] : [.. branches], options.Reverse)
+        {
+            IsSingle = index.Unique && values.Length == index.Fields.Length && branches.Count == 1 && !hasNull && isFirstPage,
+            MayRepeat = index.ListField is >= 0 and var list && (list >= values.Length || values[list] is IndexRange.Choice { Values.Length: > 1 }),
+        };
+        if (!isFirstPage && !(Continuations.Decode(options.Continuation!) is var last && last.StartsWith(head) && ranges.TryContinueAfter(last)))
+            throw new ArgumentException($"Continuation is not one that a page of the index {Name} has returned, or the index was dropped since.");
+        return ranges;
+    }
+
+    /// <summary>Translates the values by cached definitions. Returns null if they do not fit: only current definitions can refuse a read.</summary>
+    public EntryRanges? TryResolve(RecordStore store, StoredIndexes cached, ScanOptions options)
+    {
+        try
+        {
+            return Resolve(store, cached, options, null);
+        }
+        catch (Exception e) when (e is ArgumentException or IndexNotReadyException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Adds a branch for each combination of the values from a property on. Returns true if one of the values is null.</summary>
+    private bool AddBranches(List<EntryBranch> branches, PooledBuffer equal, IndexDefinition index, int field)
+    {
+        var (values, length, hasNull) = (Range.Values ?? [], equal.Length, false);
+        if (field == values.Length)
+        {
+            // The head itself holds the state of the build.
+            var range = Range.HasBound ? Bounds(index, index.Fields[field]).Under(equal.Span)
+                : field == 0 ? KeyRange.Prefix(equal.Memory).After(equal.Span, isReverse: false) : KeyRange.Prefix(equal.Memory);
+            var branch = new EntryBranch(range, range, length);
+            if (!branches.Contains(branch))
+                branches.Add(branch);
+            return false;
+        }
+
+        foreach (var value in values[field] is IndexRange.Choice choice ? choice.Values : values.AsSpan(field, 1))
+        {
+            equal.SetLength(length);
+            hasNull |= Write(equal, index, index.Fields[field], value, isBound: false) == ValueTag.Null;
+            hasNull |= AddBranches(branches, equal, index, field + 1);
+        }
+
+        return hasNull;
     }
 
     private KeyRange Bounds(IndexDefinition index, IndexField field)

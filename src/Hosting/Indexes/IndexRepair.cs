@@ -54,12 +54,12 @@ internal static class IndexRepair
             var value = store.Keys.EntryValue(entry.Key, key, record.Value);
             if (await transaction.GetAsync(entry.Key).ConfigureAwait(false) is not { } found
                 || !store.Keys.OwnerOf(found).Span.SequenceEqual(key.Span)
-                || found.ExpiresAt < (record.ExpiresAt ?? DateTimeOffset.MaxValue))
+                || EntryLifetime.EndsBefore(found, record))
                 missing++;
-            else if (found.Value.Span.SequenceEqual(value) && found.ExpiresAt.HasValue == record.ExpiresAt.HasValue)
+            else if (RecordKeys.IsWrittenFor(new KeyEntry(entry.Key, found), record) && !store.HasUnfitExpiry(found, record))
                 continue;
             if (repair)
-                transaction.Put(entry.Key, value, store.ExpiryOfEntries(key, record));
+                store.PutEntry(transaction, entry.Key, value, store.ExpiryOfEntries(key, record));
         }
 
         return (missing, duplicates);

@@ -75,7 +75,8 @@ internal sealed class RecordKeys
 
     /// <summary>True if the entry was written for exactly this content of its record.</summary>
     public static bool IsWrittenFor(KeyEntry entry, Entry record) =>
-        BinaryPrimitives.TryReadUInt64BigEndian(entry.Entry.Value.Span, out var hash) && hash == HashOf(entry.Key.Span, record.Value.Span);
+        BinaryPrimitives.TryReadUInt64BigEndian(entry.Entry.Value.Span, out var hash) && HashOf(entry.Key.Span, record.Value.Span) is var right
+        && (hash == right || (hash << 32 == right << 32 && EntryLifetime.IsMarked(entry.Entry)));
 
     public byte[] RecordKey(string key) => [.. PrefixBytes, .. StrictText.Encode(key, nameof(key))];
 

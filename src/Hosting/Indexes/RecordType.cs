@@ -27,6 +27,10 @@ internal sealed class RecordType<T>(RecordStore store, JsonTypeInfo<T> type)
 
     public RecordEntry<T> Read(KeyEntry record) => Read(store.Keys.NameOf(record.Key), record.Entry);
 
+    public KeyRange RangeOf(KeyRange keys, ScanOptions options = default) => options.KeysOnly || options.IncludeCollections
+        ? throw new ArgumentException("A set lists whole records: KeysOnly and IncludeCollections are not allowed.", nameof(options))
+        : keys.Under(store.Keys.PrefixBytes);
+
     public async ValueTask<RecordEntry<T>?> ReadAsync(string key, ValueTask<Entry?> reading) =>
         await reading.ConfigureAwait(false) is { } entry ? Read(key, entry) : null;
 

@@ -54,7 +54,7 @@ internal static class RecordWrites
         {
             var expiry = store.ExpiryOfEntries(transaction, key, options with { KeepExpiry = options.KeepExpiry && old is not null });
             foreach (var entry in added)
-                transaction.Put(entry.Key, keys.EntryValue(entry.Key, key, record), expiry);
+                store.PutEntry(transaction, entry.Key, keys.EntryValue(entry.Key, key, record), expiry);
             transaction.Put(key, record, options with { Condition = WriteCondition.None });
         }
         else

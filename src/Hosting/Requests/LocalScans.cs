@@ -15,10 +15,10 @@ internal static class LocalScans
     [ThreadStatic]
     private static int s_bytes;
 
-    /// <summary>Sets the result and the status of a read. False if it is no scan, or must be submitted.</summary>
+    /// <summary>Sets the result and the status of a read. False if it is no scan or count, or must be submitted.</summary>
     public static bool TryRun(IOperationExecutor executor, Operation read)
     {
-        if (CommandEnvelope.Kind(read.Command.Span) != CommandKind.Scan || Reactor.Current is not null)
+        if (CommandEnvelope.Kind(read.Command.Span) is not (CommandKind.Scan or CommandKind.CountRange) || Reactor.Current is not null)
             return false;
         read.Begin();
         if (!executor.TryScanLocal(read.Route, read.Command.Span, read.Result)

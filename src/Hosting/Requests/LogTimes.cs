@@ -14,7 +14,7 @@ internal static class LogTimes
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static Entry ToEntry(this TenantClient client, uint group, ReadOnlySpan<byte> value, ulong revision, long expireAt) =>
-        new(value.ToArray(), revision, client.ToTime(group, expireAt));
+        new(value.ToArray(), revision, client.ToTime(group, expireAt)) { IsLeased = RecordHeader.IsLeaseMark(expireAt) };
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static DateTimeOffset? ToTime(this TenantClient client, uint group, long expireAt) =>

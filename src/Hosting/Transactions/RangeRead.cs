@@ -14,6 +14,10 @@ internal sealed class RangeRead(RangeQuery query)
     private ReadOnlyMemory<byte>? _lastFetched;
     private ReadOnlyMemory<byte>? _lastConsumed;
     private bool _isConsumed;
+    private int _keptCount;
+
+    // The value is true if the key has been deleted since it was fetched.
+    private Dictionary<ReadOnlyMemory<byte>, bool>? _hidden;
 
     public RangeQuery Query => query;
 
@@ -28,6 +32,26 @@ internal sealed class RangeRead(RangeQuery query)
 
     /// <summary>True if the delegate has learned anything about the range.</summary>
     public bool IsUsed => _isConsumed || _lastConsumed is not null;
+
+    /// <summary>The key up to which the records are fetched; null before the first, and if all are.</summary>
+    public ReadOnlyMemory<byte>? FetchedThrough => IsFetched ? default(ReadOnlyMemory<byte>?) : _lastFetched;
+
+    /// <summary>Number of records that a scan has last fetched ahead, in this attempt or an earlier one.</summary>
+    public int BatchSize { get; set; }
+
+    /// <summary>The last key of the part that a snapshot repeats, and the number of its records.</summary>
+    private (ReadOnlyMemory<byte>? Key, int Count) Kept =>
+        _keptCount > ConsumedCount ? (Entries[_keptCount - 1].Key, _keptCount) : (_lastConsumed, ConsumedCount);
+
+    /// <summary>Makes scans skip a fetched key that has no meaning. If it is deleted, the commit requires its absence.</summary>
+    public void Hide(ReadOnlyMemory<byte> key, bool isDeleted) => (_hidden ??= new(KeyComparer.Instance))[key] = isDeleted;
+
+    public bool IsHidden(ReadOnlyMemory<byte> key) => _hidden?.ContainsKey(key) is true;
+
+    public bool IsDeleted(ReadOnlyMemory<byte> key) => _hidden?.GetValueOrDefault(key) is true;
+
+    /// <summary>Makes a snapshot repeat a number of fetched records, even if the attempt does not depend on them.</summary>
+    public void KeepForNextAttempt(int count) => _keptCount = Math.Max(_keptCount, count);
 
     /// <summary>True if all records up to a key are fetched.</summary>
     public bool Covers(ReadOnlyMemory<byte>? key) => IsFetched || (key is { } own && _lastFetched is { } last && query.Compare(own, last) <= 0);
@@ -64,18 +88,33 @@ internal sealed class RangeRead(RangeQuery query)
     /// <summary>Adds the condition that the consumed part is unchanged.</summary>
     public void AddTo(TenantBatch batch, bool listsChanges)
     {
-        var range = _isConsumed ? query.Range : query.Through(_lastConsumed!.Value);
+        var (last, count) = listsChanges ? Kept : (_lastConsumed, ConsumedCount);
+        var range = _isConsumed ? query.Range : query.Through(last!.Value);
         using var keys = new ExpectedKeys();
-        for (var i = 0; i < ConsumedCount; i++)
+        for (var i = 0; i < count; i++)
         {
-            var (key, entry) = Entries[query.IsReverse ? ConsumedCount - 1 - i : i];
-            keys.Add(key.Span, query.Detail == RangeDetail.Keys ? 0 : entry.Revision);
+            var (key, entry) = Entries[query.IsReverse ? count - 1 - i : i];
+            if (!IsDeleted(key))
+                keys.Add(key.Span, query.Detail == RangeDetail.Keys ? 0 : entry.Revision);
         }
 
         batch.RequireRange(range, new RangeTerms(query.HasCollections, HasOneTag(range), listsChanges, query.Detail == RangeDetail.Values), keys);
     }
 
-    /// <summary>Returns the consumed part after the listed changes, as the records of the next attempt.</summary>
+    /// <summary>Returns the key of a listed change on which the attempt depends; null if there is none.</summary>
+    public byte[]? FindConflict(RangeChanges changes)
+    {
+        while (changes.MoveNext())
+        {
+            var key = changes.Key.ToArray();
+            if ((_isConsumed || query.Compare(key, _lastConsumed!.Value) <= 0) && (changes.Header.Revision != 0 || !IsHidden(key)))
+                return key;
+        }
+
+        return null;
+    }
+
+    /// <summary>Returns the repeated part after the listed changes, as the records of the next attempt.</summary>
     public RangeRead Update(TenantClient client, RangeChanges changes)
     {
         var (entries, changed) = (new List<KeyEntry>(ConsumedCount), new HashSet<ReadOnlyMemory<byte>>(KeyComparer.Instance));
@@ -88,10 +127,13 @@ internal sealed class RangeRead(RangeQuery query)
                 entries.Add(new KeyEntry(key, entry with { Kind = LogTimes.ToKeyKind(header.Kind) }));
         }
 
-        entries.AddRange(Entries.Take(ConsumedCount).Where(kept => !changed.Contains(kept.Key)));
+        entries.AddRange(Entries.Take(Kept.Count).Where(kept => !changed.Contains(kept.Key) && !IsDeleted(kept.Key)));
         if (changed.Count > 0)
             entries.Sort((one, other) => query.Compare(one.Key, other.Key));
-        return new RangeRead(query) { Entries = entries, IsFetched = _isConsumed, _lastFetched = _lastConsumed };
+        var next = new RangeRead(query) { Entries = entries, IsFetched = _isConsumed, _lastFetched = Kept.Key, BatchSize = BatchSize };
+        foreach (var entry in entries.Where(entry => IsHidden(entry.Key) && !changed.Contains(entry.Key)))
+            next.Hide(entry.Key, isDeleted: false);
+        return next;
     }
 
     /// <summary>True if all keys of a range begin with the same bytes up to the end of a {tag}.</summary>

@@ -64,10 +64,54 @@ public sealed partial class TenantTransaction
         return keys.Count;
     }
 
+    /// <summary>Begins a scan of plain values that its caller moves with <see cref="PeekAsync"/> and <see cref="TakeAsync"/>.</summary>
+    internal RangeCursor OpenCursor(KeyRange range, ScanOptions options)
+    {
+        TenantChecks.Bounds(range);
+        var query = new RangeQuery(range, RangeDetail.Values, HasCollections: false, options.Reverse);
+        return new RangeCursor(OpenRange(query), options with { Timeout = _retry.Left });
+    }
+
+    /// <summary>Returns the next key that is stored or written; null at the end. The attempt does not depend on it yet.</summary>
+    internal async ValueTask<ReadOnlyMemory<byte>?> PeekAsync(RangeCursor cursor)
+    {
+        Enter();
+        using var call = new Call(this);
+        var own = FindOwnKey(cursor);
+        await FetchNextAsync(cursor, own).ConfigureAwait(false);
+        return FirstOf(cursor, own);
+    }
+
+    /// <summary>Moves to the result of <see cref="PeekAsync"/>. Returns its record; null if a scan lists none.</summary>
+    internal async ValueTask<Entry?> TakeAsync(RangeCursor cursor, ReadOnlyMemory<byte>? key)
+    {
+        Enter();
+        using var call = new Call(this);
+        var stored = Advance(cursor, key);
+        return key is { } found ? await ApplyOwnWritesAsync(cursor.Read.Query, found, stored).ConfigureAwait(false) : null;
+    }
+
+    /// <summary>
+    /// Reads the first stored values of a range, up to the limit. A later attempt gets the same part from the snapshot, however many values
+    /// that has by then, and so needs no request.
+    /// </summary>
+    internal async ValueTask<RangeWindow> ReadWindowAsync(KeyRange range, ScanOptions options)
+    {
+        if (range.IsEmpty)
+            return new([], null);
+        var cursor = OpenCursor(range, options);
+        var read = cursor.Read;
+        if (read is { IsFetched: false, FetchedThrough: null })
+            await FetchAheadAsync(cursor, options.Limit).ConfigureAwait(false);
+        read.Entries.ForEach(CountRangeKey);
+        read.Consume(read.Entries.Count, read.FetchedThrough);
+        return new(read.Entries, read.FetchedThrough);
+    }
+
     private async IAsyncEnumerable<KeyEntry> ListAsync(
         RangeQuery query, ScanOptions options, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        var cursor = new Cursor(OpenRange(query), options with { Timeout = _retry.Left });
+        var cursor = new RangeCursor(OpenRange(query), options with { Timeout = _retry.Left });
         for (var count = 0; !query.Range.IsEmpty && (options.Limit == 0 || count < options.Limit); count++)
         {
             cancellationToken.ThrowIfCancellationRequested();
@@ -88,39 +132,60 @@ public sealed partial class TenantTransaction
         return _ranges[query] = _snapshot is not null && _snapshot.Ranges.Remove(query, out var repeated) ? repeated : new RangeRead(query);
     }
 
-    private async ValueTask<KeyEntry?> MoveNextAsync(Cursor cursor)
+    private async ValueTask<KeyEntry?> MoveNextAsync(RangeCursor cursor)
     {
         Enter();
         using var call = new Call(this);
-        var (read, query) = (cursor.Read, cursor.Read.Query);
         while (true)
         {
             var key = FindOwnKey(cursor);
-            if (cursor.Index == read.Entries.Count && !read.Covers(key))
-            {
-                _ownReads++;
-                await read.FetchAsync(_client, cursor.Options, _cancellation).ConfigureAwait(false);
-            }
-
-            Entry? entry = null;
-            if (cursor.Index < read.Entries.Count && (key is not { } own || query.Compare(read.Entries[cursor.Index].Key, own) <= 0))
-            {
-                var stored = read.Entries[cursor.Index];
-                if (cursor.Index++ == read.ConsumedCount)
-                    CountRangeKey(stored);
-                (key, entry) = (stored.Key, stored.Entry);
-            }
-
-            read.Consume(cursor.Index, cursor.LastKey = key);
+            await FetchNextAsync(cursor, key).ConfigureAwait(false);
+            key = FirstOf(cursor, key);
+            var stored = Advance(cursor, key);
             if (key is not { } found)
                 return null;
-            if (await ApplyOwnWritesAsync(query, found, entry).ConfigureAwait(false) is { } listed)
+            if (await ApplyOwnWritesAsync(cursor.Read.Query, found, stored).ConfigureAwait(false) is { } listed)
                 return new KeyEntry(found, listed);
         }
     }
 
+    /// <summary>Fetches the next stored record, unless it is known to follow an own key.</summary>
+    private ValueTask FetchNextAsync(RangeCursor cursor, ReadOnlyMemory<byte>? own)
+    {
+        if (cursor.Index < cursor.Read.Entries.Count || cursor.Read.Covers(own) || cursor.Read.Query.Range.IsEmpty)
+            return default;
+        _ownReads++;
+        return cursor.Read.FetchAsync(_client, cursor.Options, _cancellation);
+    }
+
+    /// <summary>Returns the earlier one of the next stored key and an own key.</summary>
+    private static ReadOnlyMemory<byte>? FirstOf(RangeCursor cursor, ReadOnlyMemory<byte>? own) =>
+        cursor.Index < cursor.Read.Entries.Count && cursor.Read.Entries[cursor.Index].Key is var stored
+        && (own is not { } key || cursor.Read.Query.Compare(stored, key) <= 0) ? stored : own;
+
+    /// <summary>Moves a scan to its next key, or to the end for null. Returns the stored record.</summary>
+    private Entry? Advance(RangeCursor cursor, ReadOnlyMemory<byte>? key)
+    {
+        var (read, stored) = (cursor.Read, default(Entry?));
+        if (key is { } next && cursor.IsAt(next))
+        {
+            if (!read.IsHidden(next))
+            {
+                if (cursor.Index == read.ConsumedCount)
+                    CountRangeKey(read.Entries[cursor.Index]);
+                stored = read.Entries[cursor.Index].Entry;
+            }
+
+            cursor.Index++;
+        }
+
+        if (!read.Query.Range.IsEmpty)
+            read.Consume(cursor.Index, cursor.LastKey = key);
+        return stored;
+    }
+
     /// <summary>Returns the next key ahead of a scan that the transaction may have written; null if there is none.</summary>
-    private ReadOnlyMemory<byte>? FindOwnKey(Cursor cursor)
+    private ReadOnlyMemory<byte>? FindOwnKey(RangeCursor cursor)
     {
         if (_ownKeys!.Count == 0)
             return null;
@@ -161,18 +226,5 @@ public sealed partial class TenantTransaction
                 + "Nothing was changed.");
         CountRead(stored.Key.Length, stored.Entry.Value.Length);
         _rangeKeys++;
-    }
-
-    /// <summary>The position of one scan.</summary>
-    private sealed class Cursor(RangeRead read, ScanOptions options)
-    {
-        public RangeRead Read => read;
-
-        public ScanOptions Options => options;
-
-        /// <summary>Index of the next stored record.</summary>
-        public int Index { get; set; }
-
-        public ReadOnlyMemory<byte>? LastKey { get; set; }
     }
 }

@@ -37,7 +37,7 @@ internal static class TransactionReads
         this TenantClient client, TenantTransaction transaction, TransactionRetry retry, CancellationToken cancellationToken)
     {
         using var batch = client.CreateBatch();
-        foreach (var key in transaction.Reads.Keys)
+        foreach (var key in transaction.SnapshotKeys)
             batch.Get(key);
         foreach (var (query, read) in transaction.RepeatedQueries)
             batch.AddForCollection(read.Key, into => into.Write(query.Span), isWrite: false);
@@ -63,7 +63,7 @@ internal static class TransactionReads
             return new TransactionSnapshot { ChangedInRange = TenantChecks.FindFailedKey(operation) };
         var results = ReadOk(operation).Batch;
         var (snapshot, number) = (new TransactionSnapshot(), 0);
-        foreach (var key in transaction.Reads.Keys)
+        foreach (var key in transaction.SnapshotKeys)
         {
             results.MoveNext();
             var group = operation.GroupOf(number++);
@@ -93,8 +93,7 @@ internal static class TransactionReads
             results.MoveNext();
             var changes = new RangeChanges(results.Current.Body);
             snapshot.Ranges[range.Query] = range.Update(client, changes);
-            if (changes.MoveNext())
-                snapshot.ChangedInRange ??= changes.Key.ToArray();
+            snapshot.ChangedInRange ??= range.FindConflict(changes);
         }
 
         return snapshot;

@@ -32,6 +32,7 @@ internal static class TransactionRunner
         client = client.AdmitOnce(options.Timeout);
         using var retry = new TransactionRetry(client, TenantChecks.Nanoseconds(options.Timeout, client.Timeout));
         TransactionSnapshot? snapshot = null;
+        var reserves = false;
         while (true)
         {
             cancellationToken.ThrowIfCancellationRequested();
@@ -63,8 +64,9 @@ internal static class TransactionRunner
                 return result;
             }
 
-            // Without writes, the snapshot usually lets the second attempt succeed.
-            var reserves = commits || retry.HasConflicted;
+            // Without writes, the snapshot usually lets the second attempt succeed. So does that of a reserved range, whose keys can only
+            // have expired: another reservation would let new keys in first.
+            reserves = commits || (retry.HasConflicted && !(reserves && snapshot!.Ranges.Count > 0));
             await retry.WaitAsync(key, reserves ? transaction.Footprint : null, cancellationToken).ConfigureAwait(false);
             if (reserves)
                 // Reads all keys at once, which leaves little time for another change.

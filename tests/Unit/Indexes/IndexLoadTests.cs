@@ -104,6 +104,25 @@ public class IndexLoadTests
         });
     }
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(4)]
+    public async Task A_moving_record_is_counted_once_and_listed_once_behind_a_stale_entry(int partitions)
+    {
+        await using var t = await IndexedTenant.StartAsync(partitions, records: 4);
+        await t.Tenant.DeleteAsync("p/001");
+        await UnderWritesAsync((_, n) => t.People.PutAsync("000", new Person(null, n % 2 * 2)).AsTask(), async () =>
+        {
+            for (var i = 0; i < 40; i++)
+            {
+                Assert.Equal(3, await t.Remote.CountAsync("age", IndexRange.AnyOf(0, 3, 2)));
+                var range = i % 4 == 0 ? IndexRange.AnyOf(0, 1, 2, 3) : IndexRange.All;
+                Assert.Equal("000", (await t.Remote.FindAsync("age", range))?.Key);
+                Assert.Equal(["000", "002"], (await t.Remote.GetPageAsync("age", range, new() { Limit = 2 })).Items.Select(r => r.Key));
+            }
+        });
+    }
+
     private static async Task UnderWritesAsync(Func<int, int, Task> write, Func<Task> work)
     {
         var working = Task.Run(work);

@@ -104,6 +104,15 @@ internal sealed class IndexedTenant(TestCluster cluster, Tenant tenant, Tenant r
         return string.Join(' ', keys);
     }
 
+    /// <summary>Returns the number of records in a range, after checking that all ways to count agree.</summary>
+    public async Task<long> CountAsync(string index, IndexRange range)
+    {
+        var count = await Remote.CountAsync(index, range);
+        Assert.Equal(count, await People.CountAsync(index, range, new() { Consistency = ReadConsistency.Stale }));
+        Assert.Equal(count, await tenant.TransactAsync(async tx => await People.In(tx).CountAsync(index, range)));
+        return count;
+    }
+
     /// <summary>Checks the report, and independently that each index has one key for its build and one for each record.</summary>
     public async Task AssertConsistentAsync(long records)
     {

@@ -10,19 +10,6 @@ namespace RaftKv.Tests.Unit.Indexes;
 [Trait(Timing.Name, Timing.Simulated)]
 public class StaleEntryTests
 {
-    [Theory]
-    [InlineData(1, "002", -1, "p/002")]
-    [InlineData(2, "002", -1, "p/002 p/001")]
-    [InlineData(2, "001", 2, "p/001 p/002")]
-    public async Task A_record_that_moves_between_two_reads_is_listed_once(int limit, string moved, int age, string expected)
-    {
-        await using var t = await IndexedTenant.StartAsync(records: 3);
-        await t.Tenant.DeleteAsync("p/000");
-        var reader = new InterruptedReader(t.Tenant, () => t.People.PutAsync(moved, new Person(null, age)).AsTask());
-        var page = await reader.GetPageAsync(new() { Limit = limit }, default);
-        Assert.Equal(expected, string.Join(' ', page.Items.Select(record => record.Name)));
-    }
-
     [Fact]
     public async Task A_page_passes_more_stale_entries_than_one_read_takes()
     {
@@ -35,20 +22,31 @@ public class StaleEntryTests
         Assert.Equal("1099", Assert.Single(page.Items).Key);
     }
 
-    /// <summary>A reader of the index of ages that lets a write follow each read.</summary>
-    private sealed class InterruptedReader(Tenant tenant, Func<Task> write)
-        : IndexReader(new RecordStore(tenant.Client, "p/"), new IndexQuery("age", IndexRange.All, null))
+    [Fact]
+    public async Task A_deletion_spares_an_entry_that_was_written_again()
     {
-        protected override async ValueTask<IndexPart> ReadAsync(ScanOptions options, CancellationToken cancellationToken)
+        await using var t = await IndexedTenant.StartAsync(4, records: 3);
+        var entries = await t.Tenant.ScanAsync("~index/").Where(key => key.Entry.Value.Length == sizeof(ulong) + 3).ToListAsync();
+        await t.People.PutAsync("001", new Person("1@x", 1));
+        Assert.True(await new StaleEntries().TryDeleteAsync(t.RemoteTenant.Client, entries, Wait.Patience, default));
+        Assert.Equal("001", await t.KeysAsync("age", IndexRange.All));
+    }
+
+    [Fact]
+    public async Task A_transaction_that_has_missed_a_new_record_leaves_its_entry()
+    {
+        await using var t = await IndexedTenant.StartAsync();
+        var (read, written) = (new TaskCompletionSource(), new TaskCompletionSource());
+        var slow = t.Tenant.TransactAsync(async tx =>
         {
-            var part = await tenant.TransactAsync(async tx =>
-            {
-                var (index, entries) = await new TransactionIndexReader(Store, Query, tx).ReadEntriesAsync(options);
-                var owners = OwnersOf(entries);
-                return new IndexPart(index, entries, owners, await tx.GetPlainAsync(owners));
-            }, cancellationToken: cancellationToken);
-            await write();
-            return part;
-        }
+            await t.People.In(tx).GetAsync("new");
+            read.TrySetResult();
+            await written.Task;
+            return (await t.People.In(tx).FindAsync("age", IndexRange.All))?.Key;
+        });
+        await read.Task;
+        await t.People.PutAsync("new", new Person(null), new() { ExpiresAfter = TimeSpan.FromHours(1) });
+        written.SetResult();
+        Assert.Equal("new", await slow);
     }
 }

@@ -71,6 +71,7 @@ public sealed class DirectScanTests : IDisposable
             var touched = _machine.TouchedBytes;
             Assert.Equal(QueryProgress.Done, _machine.AttemptQuery(query, _result, new FetchedRecords(), maxWork: 100_000));
             Assert.Equal(touched, _machine.TouchedBytes);
+            AssertSameCount(AnyKey(), random.Chance(500), random.Chance(300) ? [] : AnyKey(), random.Chance(500));
         }
 
         byte[] AnyKey() => [.. Key(random.Below(Keys)), .. new byte[random.Chance(500) ? 0 : random.Below(200)]];
@@ -85,6 +86,15 @@ public sealed class DirectScanTests : IDisposable
         _fixture.Disk.IsCached = () => ++reads > 0;
         Assert.Equal(QueryProgress.Done, _machine.AttemptQuery(Scan(from, 200), _result, new FetchedRecords(), maxWork: 200));
         Assert.Equal((200u, steps, fileReads), (new CommandResult(_result.Span).Scan.Count, _fixture.Store.Steps, reads));
+    }
+
+    [Fact]
+    public void A_count_ends_its_page_where_the_command_does()
+    {
+        for (var i = Keys; i <= ScanCommand.MaxVisited; i++)
+            Put(i, []);
+        Assert.True(AssertSameCount(Key(0), false, [], true) is { HasMore: true, IsLasting: true });
+        Assert.True(AssertSameCount(Key(0), true, [], true) is { HasMore: false, Count: ScanCommand.MaxVisited });
     }
 
     [Fact]
@@ -282,6 +292,16 @@ public sealed class DirectScanTests : IDisposable
             CommandEnvelope.SetIdentity(into.WritableSpan, session, 1, 0);
         });
         Assert.Equal(1, _machine.PreparedCount);
+    }
+
+    private ScanResult AssertSameCount(byte[] from, bool isExclusive, byte[] end, bool valuesOnly)
+    {
+        using var expected = new PooledBuffer();
+        var query = Encode(into => CountRangeCommand.Encode(into, from, isExclusive, end, valuesOnly));
+        _machine.Query(query, expected);
+        Assert.True(_machine.Reader.TryScan(0, query, _result));
+        Assert.Equal(expected.Span, _result.Span);
+        return new CommandResult(_result.Span).Scan;
     }
 
     private void Put(int key, byte[] value) => Apply(into => PutCommand.Encode(into, Key(key), value));

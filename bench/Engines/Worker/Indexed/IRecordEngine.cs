@@ -14,6 +14,9 @@ internal interface IRecordEngine : IDisposable
     /// <summary>Returns the first records with at least this score, in the order of their scores.</summary>
     ValueTask<List<Player>> GetPageAsync(int score, int count);
 
+    /// <summary>Counts the records from one score to before another.</summary>
+    ValueTask<long> CountAsync(int from, int end);
+
     /// <summary>Adds a record in a transaction of its own. Thread-safe.</summary>
     ValueTask AddAsync(Player player);
 }

@@ -41,6 +41,8 @@ internal sealed class LiteDbRecords : IRecordEngine
         return new(_players.Query().Where(_hasScore).OrderBy(_score).Limit(count).ToList());
     }
 
+    public ValueTask<long> CountAsync(int from, int end) => throw new NotSupportedException("The counts of LiteDB are not measured.");
+
     public ValueTask AddAsync(Player player) => throw new NotSupportedException("Only the reads of LiteDB are measured.");
 
     public void Dispose() => _database.Dispose();

@@ -5,7 +5,7 @@ namespace RaftKv.Bench.Engines.Worker.Indexed;
 /// <summary>Runs the steps of <c>bench records</c> on an engine, and checks each answer.</summary>
 internal sealed class RecordWorkloads(IRecordEngine engine, int records)
 {
-    private const int Callers = 64, PageSize = 50;
+    private const int Callers = 64, PageSize = 50, CountedHits = 10_000;
 
     /// <summary>Distance between the ids of two records with consecutive scores, so that a page does not lie in one place.</summary>
     private const int Stride = 1000;
@@ -15,6 +15,8 @@ internal sealed class RecordWorkloads(IRecordEngine engine, int records)
     private readonly Dictionary<int, DisjointRanges> _rangesByPartitions = [];
     private int _writes;
     private long _logEntries;
+
+    private OldestRecords Oldest => field ??= new((RaftKvRecords)engine, score => Create(score, EmailOf(score), score));
 
     /// <summary>Answers each line of input, "STEP SECONDS", with a figure. Returns the exit code.</summary>
     public static int Serve(string name, string directory, int records, string port)
@@ -47,6 +49,9 @@ internal sealed class RecordWorkloads(IRecordEngine engine, int records)
         "load" => 1 / Repeat(TimeSpan.Zero, () => engine.LoadAsync(Enumerable.Range(1, records).Select(id => Create(id, EmailOf(id), ScoreOf(id))))),
         "lookup" => Repeat(duration, LookUpAsync),
         "page" => Repeat(duration, ReadPageAsync),
+        "count" => Repeat(duration, CountAsync),
+        "oldest" => Oldest.MeasureExpiring(duration),
+        "oldest-lasting" => Oldest.MeasureLasting(duration),
         "write" => Write(duration),
         "ranges" => Repeat(duration, RangesIn(partitions: 1).TransactAsync, Callers),
         "spread-ranges" => Repeat(duration, RangesIn(partitions: 4).TransactAsync, Callers),
@@ -71,6 +76,14 @@ internal sealed class RecordWorkloads(IRecordEngine engine, int records)
         var first = Random.Shared.Next(records - PageSize);
         if (!(await engine.GetPageAsync(first, PageSize)).Select(player => ScoreOf(player.Id)).SequenceEqual(Enumerable.Range(first, PageSize)))
             throw new InvalidDataException($"the page from score {first} is wrong");
+    }
+
+    private async ValueTask CountAsync()
+    {
+        var hits = Math.Min(CountedHits, records);
+        var first = Random.Shared.Next(records - hits);
+        if (await engine.CountAsync(first, first + hits) != hits)
+            throw new InvalidDataException($"the count from score {first} is wrong");
     }
 
     /// <summary>Adds records whose entries fall at random places of both indexes.</summary>

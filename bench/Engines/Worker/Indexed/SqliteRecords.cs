@@ -12,13 +12,14 @@ internal sealed class SqliteRecords : IRecordEngine
 
     private readonly Lock _writer = new();
     private readonly SqliteConnection _connection;
-    private readonly SqliteCommand _find, _page, _add;
+    private readonly SqliteCommand _find, _page, _count, _add;
 
     public SqliteRecords(string directory)
     {
         _connection = SqliteEngine.Open(directory, Schema);
         _find = new("SELECT * FROM players WHERE email = $0", _connection);
         _page = new("SELECT * FROM players WHERE score >= $0 ORDER BY score", _connection);
+        _count = new("SELECT count(*) FROM players WHERE score >= $0 AND score < $1", _connection);
         _add = new("INSERT INTO players VALUES ($0, $1, $2, $3, $4)", _connection);
     }
 
@@ -48,6 +49,8 @@ internal sealed class SqliteRecords : IRecordEngine
             page.Add(Read(rows));
         return new(page);
     }
+
+    public ValueTask<long> CountAsync(int from, int end) => new((long)Bind(_count, from, end).ExecuteScalar()!);
 
     public ValueTask AddAsync(Player player)
     {

@@ -17,6 +17,7 @@ public ref struct ScanResult
             throw CommandResult.InvalidResult();
         HasMore = (flags & 1) != 0;
         _keysOnly = (flags & 2) != 0;
+        IsLasting = (flags & 4) != 0;
         Cursor = cursor;
         Count = _left;
     }
@@ -25,6 +26,9 @@ public ref struct ScanResult
 
     /// <summary>True if another page may follow.</summary>
     public bool HasMore { get; }
+
+    /// <summary>True if a count confirms that none of its keys has an expiry time.</summary>
+    public bool IsLasting { get; }
 
     /// <summary>Exclusive start of the next page; empty if there is none.</summary>
     public ReadOnlySpan<byte> Cursor { get; }

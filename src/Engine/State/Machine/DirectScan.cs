@@ -35,8 +35,11 @@ internal ref struct DirectScan(ScanCommand scan, IRangeReader reader, PooledBuff
         StateMachine machine, Partition partition, ReadOnlySpan<byte> command, PooledBuffer result, int maxWork, out long readBytes)
     {
         readBytes = 0;
-        if (CommandEnvelope.Level(command) > FeatureLevel.Current || CommandEnvelope.Tenure(command) != 0
-            || !ScanCommand.TryRead(command[CommandEnvelope.Size..], out var query) || query.Locks
+        if (CommandEnvelope.Level(command) > FeatureLevel.Current || CommandEnvelope.Tenure(command) != 0)
+            return false;
+        if (CommandEnvelope.Kind(command) == CommandKind.CountRange)
+            return DirectCount.TryRun(machine, partition, command, result);
+        if (!ScanCommand.TryRead(command[CommandEnvelope.Size..], out var query) || query.Locks
             || Math.Max(Math.Max(query.From.Length, query.Prefix.Length), query.End.Length) > CommandLimits.KeyCeiling)
             return false;
         var space = new Space(partition.Number, Keyspace.User);

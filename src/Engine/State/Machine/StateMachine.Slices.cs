@@ -142,7 +142,7 @@ public sealed partial class StateMachine
 
     private bool TryScanDirectly(ReadOnlySpan<byte> command, PooledBuffer result, int maxWork)
     {
-        if (command.Length < CommandEnvelope.Size || CommandEnvelope.Kind(command) != CommandKind.Scan)
+        if (command.Length < CommandEnvelope.Size || CommandEnvelope.Kind(command) is not (CommandKind.Scan or CommandKind.CountRange))
             return false;
         CheckNotInSlices();
         _context.Meter.Reset();

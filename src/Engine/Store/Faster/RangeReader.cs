@@ -53,6 +53,19 @@ internal sealed class RangeReader(
         }
     }
 
+    public bool TryCount(ReadOnlySpan<byte> end, int maxKeys, ref KeyTally tally, PooledBuffer last)
+    {
+        try
+        {
+            cursor.Count(end, maxKeys, ref tally, last);
+            return IsUnchanged() && group.FindPublished(name) == space;
+        }
+        catch (Exception) when (!IsUnchanged())
+        {
+            return false;
+        }
+    }
+
     // Compaction changes the index before it frees a live record. It frees those of a dropped space without a change.
     public bool TryCopy(Span<RecordCopy> records, Span<byte> into, int maxWork) =>
         IsUnchanged() && copier.TryCopy(records, into, maxWork) && IsUnchanged() && group.FindPublished(name) == space;

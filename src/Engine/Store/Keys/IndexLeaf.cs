@@ -107,6 +107,20 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         return LeafCell.ReadEntry(_slab, offset);
     }
 
+    /// <summary>Returns a tally with the keys of consecutive slots added.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    public KeyTally AddTo(KeyTally tally, int first, int count)
+    {
+        foreach (var slot in Slots.Slice(first, count))
+        {
+            TailOf(slot, out var offset);
+            var entry = LeafCell.ReadEntry(_slab, offset);
+            tally.Add(new ListedKey(entry.ExpireAt, entry.Kind));
+        }
+
+        return tally;
+    }
+
     /// <summary>Counts the elements from one slot to before another.</summary>
     public int CountElements(int from, int to)
     {

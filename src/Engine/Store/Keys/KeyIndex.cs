@@ -492,6 +492,26 @@ internal sealed class KeyIndex
                 NextLeaf();
         }
 
+        /// <summary>See <see cref="IRangeReader.TryCount"/>. It compares the end with each leaf, and not with each key.</summary>
+        public void Count(ReadOnlySpan<byte> end, int maxKeys, ref KeyTally tally, PooledBuffer last)
+        {
+            while (IsValid && (end.IsEmpty ? _leaf!.Count : _leaf!.FindSlot(end, out _)) - _position is > 0 and var inRange)
+            {
+                if (maxKeys == 0)
+                {
+                    Previous();
+                    last.Write(Key);
+                    return;
+                }
+
+                var taken = Math.Min(inRange, maxKeys);
+                tally = _leaf.AddTo(tally, _position, taken);
+                maxKeys -= taken;
+                _position += taken - 1;
+                Next();
+            }
+        }
+
         /// <summary>
         /// Moves two cursors behind all keys that follow in nodes of both trees. Such a node has the same keys and entries in both.
         /// </summary>

@@ -1,0 +1,107 @@
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
+
+namespace RaftKv.Hosting.Indexes;
+
+/// <summary>Counts the records in the ranges of an index, outside a transaction. An object serves one call.</summary>
+/// <remarks>Invariant: a count of up to <see cref="MaxOfOneMoment"/> entries shows one moment (<c>IndexLoadTests</c>).</remarks>
+internal sealed class IndexCounter(RecordStore store, IndexQuery query, ReadOptions options, CancellationToken token)
+{
+    /// <summary>A transaction can read so many entries, and those that are added meanwhile.</summary>
+    private const int MaxOfOneMoment = 40_000;
+
+    private readonly TenantClient _client = store.Client.AdmitOnce(options.Timeout);
+
+    // A lagging replica could hold a half-built index, so even a stale count asks for current keys.
+    private ReadOptions Current => new() { Timeout = options.Timeout };
+
+    public async ValueTask<long> CountAsync()
+    {
+        var began = _client.Clock.GetTimestamp();
+        for (var rounds = 1; ; rounds++)
+        {
+            var (known, ranges) = await ResolveAsync().ConfigureAwait(false);
+            var count = await CountAsync(ranges).ConfigureAwait(false);
+            if (known.IsSame(await _client.GetAsync(store.Keys.Definitions, Current, token).ConfigureAwait(false)))
+                return count;
+            store.Forget();
+            if (_client.Clock.GetElapsedTime(began) is var time && time > (options.Timeout ?? _client.Timeout))
+                throw new TransactionConflictException(store.Keys.Definitions, rounds, time);
+        }
+    }
+
+    private async ValueTask<(KnownIndexes, EntryRanges)> ResolveAsync() =>
+        store.Cached is { } known && query.TryResolve(store, known.Stored, default) is { } ranges
+            ? (known, ranges)
+            : await ReadAtOneMomentAsync(async transaction => (await store.ReadIndexesAsync(transaction).ConfigureAwait(false),
+                await new TransactionIndexReader(store, query, transaction).ResolveAsync(default).ConfigureAwait(false))).ConfigureAwait(false);
+
+    private async ValueTask<long> CountAsync(EntryRanges ranges)
+    {
+        var pages = await CountEntriesAsync(ranges).ConfigureAwait(false);
+        var entries = pages.Sum(static page => page.Count);
+        var needsOneMoment = entries <= MaxOfOneMoment && options.Consistency != ReadConsistency.Stale;
+        // Equal answers have equal revisions, so no group has applied an entry between them.
+        if (!ranges.MayRepeat && pages.TrueForAll(static page => page.IsLasting)
+            && (pages.Count <= 1 || !needsOneMoment || pages.SequenceEqual(await CountEntriesAsync(ranges).ConfigureAwait(false))))
+            return entries;
+        try
+        {
+            if (needsOneMoment)
+                return await ReadAtOneMomentAsync(tx => new TransactionIndexReader(store, query, tx).CountAsync().AsTask()).ConfigureAwait(false);
+        }
+        catch (LimitExceededException)
+        {
+            // The entries or their records are too long for one transaction.
+        }
+
+        return await CountOwnersAsync(ranges).ConfigureAwait(false);
+    }
+
+    private async ValueTask<List<CountedPage>> CountEntriesAsync(EntryRanges ranges)
+    {
+        var pages = new List<CountedPage>();
+        foreach (var branch in ranges.Branches)
+            pages.AddRange(await _client.CountPagesAsync(branch.Whole, valuesOnly: true, Current, token).ConfigureAwait(false));
+        return pages;
+    }
+
+    /// <summary>Lists the entries page by page, and counts each of their live records once.</summary>
+    private async ValueTask<long> CountOwnersAsync(EntryRanges ranges)
+    {
+        var (owners, stale) = (new ListedRecords(), new StaleEntries());
+        var listing = new ScanOptions { PageSize = ScanOptions.DefaultPageSize, Timeout = options.Timeout };
+        var isDoubtful = store.MayOutliveRecord(TimeSpan.Zero);
+        foreach (var branch in ranges.Branches)
+        {
+            await foreach (var page in _client.Scan(branch.Whole, listing, token).Chunk(listing.PageSize).ConfigureAwait(false))
+            {
+                var expired = await FindExpiredAsync(ranges.Index, Array.FindAll(page, entry => isDoubtful(entry.Entry))).ConfigureAwait(false);
+                await stale.TryDeleteAsync(_client, expired, options.Timeout ?? _client.Timeout, token).ConfigureAwait(false);
+                foreach (var entry in page.ExceptBy(expired.Select(static entry => entry.Key), static entry => entry.Key, KeyComparer.Instance))
+                    owners.Add(store.Keys.OwnerOf(entry.Entry));
+            }
+        }
+
+        return owners.Count;
+    }
+
+    private async ValueTask<List<KeyEntry>> FindExpiredAsync(IndexDefinition index, KeyEntry[] entries)
+    {
+        try
+        {
+            var owners = Array.ConvertAll(entries, entry => store.Keys.OwnerOf(entry.Entry));
+            var records = await _client.GetPlainAsync(owners, Current, token).ConfigureAwait(false);
+            return [.. entries.Where((entry, i) => !store.Keys.IsHit(index, entry, records[i]))];
+        }
+        catch (LimitExceededException) when (entries.Length > 1)
+        {
+            var first = await FindExpiredAsync(index, entries[..(entries.Length / 2)]).ConfigureAwait(false);
+            return [.. first, .. await FindExpiredAsync(index, entries[(entries.Length / 2)..]).ConfigureAwait(false)];
+        }
+    }
+
+    private Task<T> ReadAtOneMomentAsync<T>(Func<TenantTransaction, Task<T>> read) =>
+        _client.ReadAtOneMomentAsync(read, new RequestOptions { Timeout = options.Timeout }, token);
+}
