@@ -103,6 +103,29 @@ public sealed class NetGrowthTests
     }
 
     [Fact]
+    public async Task Conflicting_transactions_of_a_full_tenant_take_effect_once_through_a_failover()
+    {
+        await using var cluster = await TestCluster.StartAsync(3, o => (o.Groups, o.RequestTimeout) = (3, Wait.Patience));
+        var tenant = await CreateAsync(cluster, new() { Partitions = 4 }, isRemote: false);
+        await Hosting.RangeTests.FillAsync(tenant, "k", 80);
+        await Task.WhenAll(Enumerable.Range(0, 8).Select(caller => tenant.PutAsync($"{caller}/0", "").AsTask()));
+        await tenant.PutAsync("moves", "0");
+        await cluster.Nodes[0].Node.Tenants.AlterAsync("a", s => s with { MaxKeys = 4 });
+        await Task.WhenAll(Enumerable.Range(0, 8).Select(async caller =>
+        {
+            for (var i = 0; i < 8; i++)
+            {
+                using var batch = tenant.CreateBatch().Put($"{caller}/{i + 1}", "").Increment("moves");
+                await Assert.ThrowsAsync<QuotaExceededException>(() => tenant.BatchAsync(batch).AsTask());
+                await tenant.BatchAsync(batch.Delete($"{caller}/{i}"));
+                if ((caller, i) == (0, 3))
+                    await cluster.Nodes[1].KillAsync();
+            }
+        }));
+        Assert.Equal(("64", 89), ((await tenant.GetAsync("moves"))?.Text, await tenant.CountAsync(KeyRange.All)));
+    }
+
+    [Fact]
     public async Task Moving_keys_to_one_partition_ends_at_twice_its_share()
     {
         await using var cluster = await TestCluster.StartAsync(1, o => o.Groups = 3);
