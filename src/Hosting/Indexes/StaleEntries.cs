@@ -24,7 +24,11 @@ internal sealed class StaleEntries
             return false;
         try
         {
-            var operation = client.RentWithoutQuota<bool>(OperationKind.Write, (left / 2) + TimeSpan.FromTicks(1));
+            // A node charges all writes of a client, so there the deletion must share the admission of its read.
+            var timeout = (left / 2) + TimeSpan.FromTicks(1);
+            var operation = client.Context.IsRemote
+                ? client.Rent<bool>(OperationKind.Write, timeout)
+                : client.RentWithoutQuota<bool>(OperationKind.Write, timeout);
             Encode(operation, entries);
             _hasFailed = !await client.RunAtLevelAsync(operation, AreAllGone, cancellationToken).ConfigureAwait(false);
         }
