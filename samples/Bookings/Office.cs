@@ -10,7 +10,6 @@ internal sealed class Office(Tenant tenant)
 {
     public const string ReminderQueue = "reminders";
 
-    private const string MemberPrefix = "member/";
     private const int PageSize = 50;
 
     private static readonly TimeSpan LongestBooking = TimeSpan.FromHours(8), ReminderLead = TimeSpan.FromMinutes(15);
@@ -34,9 +33,8 @@ internal sealed class Office(Tenant tenant)
     /// <summary>Lists the members by id, which needs no index.</summary>
     public async Task<Page<Member>> ListMembersAsync(string? after)
     {
-        var page = await tenant.View(MemberPrefix, BookingsJson.Default.Member)
-            .GetPageAsync(KeyRange.All, new() { Limit = PageSize, Continuation = after });
-        return new(page.Items.Select(item => new Item<Member>(item.Key, item.Value.Value)), page.Continuation);
+        var page = await _members.GetPageAsync(KeyRange.All, new() { Limit = PageSize, Continuation = after });
+        return new(page.Items.Select(item => new Item<Member>(item.Key, item.Value)), page.Continuation);
     }
 
     /// <summary>Lists the members of a team, without its guests.</summary>

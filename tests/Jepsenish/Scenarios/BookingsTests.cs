@@ -219,12 +219,17 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
     /// <summary>Drops a declared index, and kills all instances while they build it again.</summary>
     private Task KillBuilderAsync() => _cluster.UntilAsync("a kill has interrupted a build", async () =>
     {
-        await Bookings.DropIndexAsync("member");
-        if (!await IsHalfBuiltAsync())
-            return false;
+        // The build runs beside the deletion of the old entries, and can end before it.
+        var drop = Bookings.DropIndexAsync("member");
+        while (!await IsHalfBuiltAsync())
+        {
+            if (drop.IsCompleted)
+                return false;
+        }
+
         await _cluster.KillAndStartAsync(0, 1, 2);
         await GetAsync("acme/members");
-        return true;
+        return await drop;
     });
 
     private async Task<bool> IsHalfBuiltAsync() => (await Bookings.ListIndexesAsync()).Any(index => index is { IsReady: false, IndexedRecords: > 0 });
