@@ -79,13 +79,16 @@ internal sealed class IndexParts(RecordStore store, IndexQuery query, TenantClie
         {
             var found = await new TransactionIndexReader(store, query, transaction).ResolveAsync(options).ConfigureAwait(false);
             var windows = new RangeWindow[found.Branches.Length];
+            var reserve = TenantTransaction.MaxRangeKeys / 4;
             for (var i = 0; i < windows.Length; i++)
             {
-                // All branches together must stay within the limit of a transaction.
-                var size = Math.Min(options.Limit + 1, TenantTransaction.MaxRangeKeys / 2 / windows.Length);
+                // All branches together must stay within the limit of a transaction. The reserve lets a few long ones fill the page.
+                var share = TenantTransaction.MaxRangeKeys / 2 / windows.Length;
+                var size = Math.Min(options.Limit + 1, share + reserve);
                 windows[i] = found.IsSingle
                     ? WindowOf(found, await transaction.GetAsync(found.Branches[i].Whole.From).ConfigureAwait(false))
                     : await transaction.ReadWindowAsync(found.Branches[i].Rest, options with { Limit = size }).ConfigureAwait(false);
+                reserve -= Math.Clamp(windows[i].Entries.Count - share, 0, reserve);
             }
 
             return (found, found.Merge(windows, options.Limit), await transaction.GetPlainAsync(expected).ConfigureAwait(false));

@@ -19,6 +19,9 @@ internal sealed class RangeRead(RangeQuery query)
     // The value is true if the key has been deleted since it was fetched.
     private Dictionary<ReadOnlyMemory<byte>, bool>? _hidden;
 
+    // Keys that were hidden after a scan had taken them. A count may include such a key, so its removal is a conflict.
+    private HashSet<ReadOnlyMemory<byte>>? _hiddenLate;
+
     public RangeQuery Query => query;
 
     /// <summary>The fetched records, in the order of the scan.</summary>
@@ -29,6 +32,9 @@ internal sealed class RangeRead(RangeQuery query)
 
     /// <summary>Number of records on which the attempt depends.</summary>
     public int ConsumedCount { get; private set; }
+
+    /// <summary>Number of records that the furthest scan has taken or skipped.</summary>
+    public int TakenCount { get; set; }
 
     /// <summary>True if the delegate has learned anything about the range.</summary>
     public bool IsUsed => _isConsumed || _lastConsumed is not null;
@@ -44,7 +50,13 @@ internal sealed class RangeRead(RangeQuery query)
         _keptCount > ConsumedCount ? (Entries[_keptCount - 1].Key, _keptCount) : (_lastConsumed, ConsumedCount);
 
     /// <summary>Makes scans skip a fetched key that has no meaning. If it is deleted, the commit requires its absence.</summary>
-    public void Hide(ReadOnlyMemory<byte> key, bool isDeleted) => (_hidden ??= new(KeyComparer.Instance))[key] = isDeleted;
+    /// <remarks>The attempt still depends on a key that a scan has taken before.</remarks>
+    public void Hide(ReadOnlyMemory<byte> key, bool isDeleted)
+    {
+        if (TakenCount > 0 && !IsHidden(key) && query.Compare(key, Entries[TakenCount - 1].Key) <= 0)
+            (_hiddenLate ??= new(KeyComparer.Instance)).Add(key);
+        (_hidden ??= new(KeyComparer.Instance))[key] = isDeleted && !IsHiddenLate(key);
+    }
 
     public bool IsHidden(ReadOnlyMemory<byte> key) => _hidden?.ContainsKey(key) is true;
 
@@ -107,7 +119,8 @@ internal sealed class RangeRead(RangeQuery query)
         while (changes.MoveNext())
         {
             var key = changes.Key.ToArray();
-            if ((_isConsumed || query.Compare(key, _lastConsumed!.Value) <= 0) && (changes.Header.Revision != 0 || !IsHidden(key)))
+            if ((_isConsumed || query.Compare(key, _lastConsumed!.Value) <= 0)
+                && (changes.Header.Revision != 0 || !IsHidden(key) || IsHiddenLate(key)))
                 return key;
         }
 
@@ -143,6 +156,8 @@ internal sealed class RangeRead(RangeQuery query)
         var taggedBytes = from.IndexOf((byte)'{') + KeyPartitioner.TagOf(from).Length + 2;
         return KeyPartitioner.HasTag(from) && range.Intersect(KeyRange.Prefix(range.From[..taggedBytes])) == range;
     }
+
+    private bool IsHiddenLate(ReadOnlyMemory<byte> key) => _hiddenLate?.Contains(key) is true;
 
     private IAsyncEnumerator<KeyEntry>? Open(TenantClient client, ScanOptions wanted, CancellationToken cancellationToken)
     {

@@ -171,12 +171,12 @@ public sealed partial class TenantTransaction
         {
             if (!read.IsHidden(next))
             {
-                if (cursor.Index == read.ConsumedCount)
+                if (cursor.Index == read.TakenCount)
                     CountRangeKey(read.Entries[cursor.Index]);
                 stored = read.Entries[cursor.Index].Entry;
             }
 
-            cursor.Index++;
+            read.TakenCount = Math.Max(read.TakenCount, ++cursor.Index);
         }
 
         if (!read.Query.Range.IsEmpty)

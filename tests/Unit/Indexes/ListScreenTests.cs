@@ -101,6 +101,42 @@ public class ListScreenTests
         Assert.Equal(expectedRuns, runs);
     }
 
+    [Theory]
+    [InlineData(1, false, false)]
+    [InlineData(1, true, true)]
+    [InlineData(4, true, false)]
+    [InlineData(4, true, true)]
+    public async Task A_count_and_a_page_of_one_transaction_agree(int partitions, bool expires, bool writes)
+    {
+        await using var t = await IndexedTenant.StartAsync(partitions, records: 2);
+        await t.People.PutAsync("gone", new Person(null, 2), new() { ExpiresAfter = expires ? TimeSpan.FromDays(30) : null });
+        var (counted, deleted) = (new TaskCompletionSource(), new TaskCompletionSource());
+        var screen = t.Tenant.TransactAsync(async tx =>
+        {
+            var count = await t.People.In(tx).CountAsync("age", IndexRange.All);
+            counted.TrySetResult();
+            await deleted.Task;
+            if (writes)
+                tx.Put("total", $"{count}");
+            return $"{(await t.People.In(tx).GetPageAsync("age", IndexRange.All)).Items.Count} of {count}";
+        });
+        await counted.Task;
+        await t.People.DeleteAsync("gone");
+        deleted.SetResult();
+        Assert.Equal("2 of 2", await screen);
+    }
+
+    [Fact]
+    public async Task One_of_many_values_fills_a_page_in_one_read()
+    {
+        await using var t = await IndexedTenant.StartAsync();
+        for (var i = 0; i < 40; i++)
+            await t.People.PutAsync($"{i}", new Person(null, 7));
+        var query = new IndexQuery("age", IndexRange.AnyOf(Enumerable.Range(0, 1_000)), PersonJson.Default.Person);
+        var parts = new IndexParts(new RecordStore(t.Tenant.Client, "p/"), query, t.Tenant.Client);
+        Assert.Equal(40, (await parts.ReadAsync(new() { Limit = 100 }, null, default)).Owners.Length);
+    }
+
     [Fact]
     public async Task A_set_is_read_by_its_keys()
     {
