@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
@@ -16,8 +17,11 @@ namespace RaftKv.Hosting.Tenants;
 /// <summary>Numbers and places partitions, and creates and removes them in their groups. Thread-safe.</summary>
 internal sealed class TenantPartitions(Catalogue catalogue, GroupRequests requests, Func<HashRing?> findRing)
 {
-    /// <summary>A gap takes at most this share of the remaining numbers, so restarts cannot use them up.</summary>
-    private const int GapDivisor = 1 << 14;
+    /// <summary>Gaps end at half of the ids that a tenant can have, so restarts cannot use them up.</summary>
+    private const long GapCeiling = OwnedSession.Administrator / 2;
+
+    /// <summary>A gap takes at most this share of the numbers that remain below <see cref="GapCeiling"/>.</summary>
+    private const int GapDivisor = 1 << 13;
 
     /// <summary>
     /// True if the next reservation leaves a random gap. The catalogue can be a copy, whose next numbers callers and backups already know as the
@@ -55,9 +59,11 @@ internal sealed class TenantPartitions(Catalogue catalogue, GroupRequests reques
     {
         if (ShouldLeaveGap)
         {
-            var (used, _) = await ReadNumberAsync(CatalogueKeys.LastPartition, cancellationToken).ConfigureAwait(false);
-            var gap = Ambient.Random.NextInt64(Math.Max(0, OwnedSession.Administrator - (long)used) / GapDivisor);
-            await catalogue.IncrementAsync(CatalogueKeys.LastPartition, gap, cancellationToken).ConfigureAwait(false);
+            var (used, revision) = await ReadNumberAsync(CatalogueKeys.LastPartition, cancellationToken).ConfigureAwait(false);
+            var gap = Ambient.Random.NextInt64(Math.Max(0, GapCeiling - (long)used) / GapDivisor);
+            var skipped = Encoding.UTF8.GetBytes((used + (ulong)gap).ToString(CultureInfo.InvariantCulture));
+            // A conflict needs no retry: after a put-back all nodes have restarted, so the first change of the counter is a gap.
+            await catalogue.CompareAndSetAsync(CatalogueKeys.LastPartition, revision, skipped, cancellationToken).ConfigureAwait(false);
             ShouldLeaveGap = false;
         }
 

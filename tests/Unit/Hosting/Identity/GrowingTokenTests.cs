@@ -78,6 +78,21 @@ public sealed class GrowingTokenTests
             () => running.Tenant.WatchAsync("", new() { From = position }).FirstAsync(batch => batch.Changes.Count > 0).AsTask());
     }
 
+    [Theory]
+    [InlineData(0, 1 << 16)]
+    [InlineData(1 << 29, 0)]
+    public async Task Concurrent_reservations_share_a_gap_and_leave_none_in_the_upper_half_of_the_ids(int used, int maxGap)
+    {
+        const int Count = 50;
+        await using var site = await Site.StartAsync(1);
+        var before = await site.Node.Parts.Catalogue.IncrementAsync(CatalogueKeys.LastPartition, used, default);
+        var partitions = site.Node.Tenants.Parts.Partitions;
+        partitions.ShouldLeaveGap = true;
+        var numbers = await Task.WhenAll(Enumerable.Range(0, Count).Select(_ => partitions.ReserveNumbersAsync(1, default)));
+        Assert.Distinct(numbers);
+        Assert.InRange(numbers.Max() - before - Count, 0L, maxGap);
+    }
+
     [Fact]
     public async Task A_caller_of_a_tenant_that_a_put_back_has_lost_does_not_reach_its_namesake()
     {
