@@ -1,8 +1,10 @@
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Engine.State.Partitions;
+using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Unit.Transport;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Hosting;
@@ -30,6 +32,11 @@ public sealed class RecoveryAfterRestoreTests
         Assert.Equal(before.Cluster, after.Cluster);
         Assert.Null(before.RecoveredAt);
         Assert.NotNull(after.RecoveredAt);
+
+        var log = new LineLogger();
+        await new BackupIdentityKeeper(survivor.Parts.Catalogue, survivor.Parts.Backups.Registry, survivor.Running.Open, log)
+            .ReconcileAsync(new(0, false, true), default);
+        Assert.Contains($"the id {id} in its backups", string.Concat(log.Lines), StringComparison.Ordinal);
 
         await Wait.UntilAsync(() => survivor.Describe().Backups is not null);
         var (directory, status) = (cluster.DirectoryOf(0) + ".backups", survivor.Describe());

@@ -4,12 +4,13 @@ using RaftKv.Hosting.Node;
 
 namespace RaftKv.Hosting.Backup;
 
-/// <summary>Follows the id of the backups, and logs that of the cluster. After the loss of the cluster, only a log can still tell it.</summary>
+/// <summary>Logs the ids of the cluster and of its backups. After the loss of the cluster, only a log can still tell them.</summary>
 internal sealed partial class BackupIdentityKeeper(Catalogue catalogue, BackupRegistry registry, OpenNode node, ILogger logger) : IKeeper
 {
     private bool _isLogged;
+    private bool _hasBackupId;
 
-    public bool IsDue(KeeperRound round) => _isLogged ? round.HasCatalogueChanged && registry.Cluster is null : node.Own.Current.IsFinal;
+    public bool IsDue(KeeperRound round) => _isLogged ? round.HasCatalogueChanged && !_hasBackupId : node.Own.Current.IsFinal;
 
     public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
@@ -19,8 +20,13 @@ internal sealed partial class BackupIdentityKeeper(Catalogue catalogue, BackupRe
         _isLogged = true;
         var stored = await catalogue.ReadAsync(CatalogueKeys.BackupCluster, Catalogue.Text, ReadConsistency.Stale, cancellationToken)
             .ConfigureAwait(false);
-        if (stored is not null)
-            registry.Cluster = $"{ulong.Parse(stored.Record, CultureInfo.InvariantCulture):x16}";
+        if (stored is null)
+            return;
+        var ofBackups = registry.Cluster = $"{ulong.Parse(stored.Record, CultureInfo.InvariantCulture):x16}";
+        _hasBackupId = true;
+        // Backups from before a recovery or an upgrade have only this id.
+        if (ofBackups != id)
+            LogIdentity(logger, $"{ofBackups} in its backups");
     }
 
     [LoggerMessage(388, LogLevel.Information, "this cluster has the id {cluster}; RestoreFromCluster and --from-cluster take it")]
