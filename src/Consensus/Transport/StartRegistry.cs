@@ -16,7 +16,8 @@ namespace RaftKv.Consensus.Transport;
 ///     peers             count (4)
 ///     latest starts     their random numbers, the oldest first (8 each)
 ///     peers             by ascending number: number (8), counter (8) and random number (8) of the latest start
-///                       (with 2^32 added to the number: the start of this node that it has outlived at that peer)
+///                       (with 2^32 added to the number: the start of this node that it has outlived at that peer;
+///                       2^32 alone: the latest start of this node that a member of an earlier cluster has ended)
 ///     checksum          4 bytes, CRC-32C of everything before
 /// Invariant: a start is in the file before a peer hears of it. With a full disk the node continues under its latest
 /// start (StartRegistryTests).
@@ -38,6 +39,9 @@ public sealed class StartRegistry : IDisposable
     /// <summary>Added to the number of a peer for its entry of <see cref="TryOutlive"/>. No node has such a number.</summary>
     private const ulong Outlived = 1UL << 32;
 
+    /// <summary>Number of the entry of <see cref="RecordClaimed"/>. No peer has the number 0.</summary>
+    private const ulong Claimed = Outlived;
+
     private readonly IFileSystem _files;
     private readonly string _path;
     private readonly Lock _gate = new();
@@ -58,6 +62,9 @@ public sealed class StartRegistry : IDisposable
 
     /// <summary>Returns true if this process has been part of a cluster with a leader.</summary>
     public Func<bool> HasServed { get; set; } = static () => false;
+
+    /// <summary>True if the start before the current one has called <see cref="RecordClaimed"/>.</summary>
+    public bool WasPreviousClaimed => StartOf(Claimed).Counter is > 0 and var claimed && claimed + 1 >= _counter;
 
     /// <summary>Loads the file, if it exists, and adds a start.</summary>
     /// <param name="number">Random number of the start, not 0.</param>
@@ -91,6 +98,13 @@ public sealed class StartRegistry : IDisposable
         if (HasServed() && Remember(Outlived + peer, remembered))
             Save();
         return StartOf(Outlived + peer) == remembered;
+    }
+
+    /// <summary>Stores that a member of an earlier cluster ends the current start.</summary>
+    public void RecordClaimed()
+    {
+        if (Remember(Claimed, Current))
+            Save();
     }
 
     /// <summary>Returns the latest start of a peer; the default value if there is none.</summary>

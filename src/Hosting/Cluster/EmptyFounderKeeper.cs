@@ -1,5 +1,4 @@
 using RaftKv.Consensus.Groups;
-using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Hosting.Node;
@@ -11,8 +10,11 @@ namespace RaftKv.Hosting.Cluster;
 /// Ends the start of a single founder that has created a second cluster by mistake, as after a missing mount. The members that had joined its first
 /// cluster ask it to dial them. But so do the old machines of a cluster that was created again on purpose.
 /// </summary>
-/// <remarks>Invariant: a cluster that has data, or has ever had a tenant, a restore or another member, goes on: <c>OtherLifeTests</c>.</remarks>
-internal sealed class EmptyFounderKeeper(NodeRuntime runtime, Catalogue catalogue, RaftKvOptions options) : IKeeper
+/// <remarks>
+/// Invariant: a cluster that has come through one start, has data, or has ever had a tenant, a restore or another member, goes on:
+/// <c>OtherLifeTests</c>.
+/// </remarks>
+internal sealed class EmptyFounderKeeper(OpenNode open, Catalogue catalogue, RaftKvOptions options) : IKeeper
 {
     /// <summary>Nanoseconds after the start in which running members reach this node.</summary>
     private const long StartTime = 10_000_000_000;
@@ -20,7 +22,7 @@ internal sealed class EmptyFounderKeeper(NodeRuntime runtime, Catalogue catalogu
     /// <summary>Nanoseconds after its last request at which such a member counts as stopped.</summary>
     private const long MaxSilence = 60_000_000_000;
 
-    private long _until = runtime.Now + StartTime;
+    private long _until = open.Directory.IsNew || open.Starts.WasPreviousClaimed ? open.Runtime.Now + StartTime : long.MinValue;
     private long _claimedAt;
     private volatile string? _claim;
 
@@ -29,21 +31,25 @@ internal sealed class EmptyFounderKeeper(NodeRuntime runtime, Catalogue catalogu
 
     public bool IsDue(KeeperRound round)
     {
-        if (runtime.Refusals.TakeStrangersClaim() is { } claim)
+        if (open.Runtime.Refusals.TakeStrangersClaim() is { } claim)
             (_claim, _claimedAt) = (claim, round.Now);
         else if (round.Now - _claimedAt > MaxSilence)
             _claim = null;
-        return round.Now < _until && _claim is not null && runtime.Members is { Version: 1, Members.Count: 1 } && options.RestoreFrom is null;
+        return round.Now < _until && _claim is not null && open.Runtime.Members is { Version: 1, Members.Count: 1 } && options.RestoreFrom is null;
     }
 
     public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
         // A service writes its key ring and its locks as soon as it runs.
-        var key = await new GroupRequests(runtime, catalogue.Timeout)
-            .SendAsync(runtime.DefaultRoute, OperationKind.Read, FindApplicationKeyCommand.Encode, cancellationToken).ConfigureAwait(false);
+        var key = await new GroupRequests(open.Runtime, catalogue.Timeout)
+            .SendAsync(open.Runtime.DefaultRoute, OperationKind.Read, FindApplicationKeyCommand.Encode, cancellationToken).ConfigureAwait(false);
         if (key.Status == ResultStatus.NotFound
             && await catalogue.RevisionOfAsync(CatalogueKeys.LastPartition, cancellationToken).ConfigureAwait(false) == 0)
-            runtime.Fail($"this node has no data, and its earlier cluster still has a member: {_claim}");
+        {
+            open.Starts.RecordClaimed();
+            open.Runtime.Fail($"this node has no data, and its earlier cluster still has a member: {_claim}");
+        }
+
         _until = long.MinValue;
     }
 }

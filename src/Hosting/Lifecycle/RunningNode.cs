@@ -73,7 +73,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _timer = new RoundTimer(node.Clock, RunKeepers);
         _membership = new MembershipKeeper(node.Members, open, node.Options, _logger);
         Runtime.Refusals.HasServed = _membership.HasServed;
-        _founder = new EmptyFounderKeeper(Runtime, node.Catalogue, node.Options);
+        _founder = new EmptyFounderKeeper(open, node.Catalogue, node.Options);
         _refusedTenants = new RefusedTenants(node.Catalogue, Runtime);
         _readiness = new ReadinessKeeper(Open, () => DescribeReadiness().Explain(Describe()), _timer, firstReady, _logger)
         {

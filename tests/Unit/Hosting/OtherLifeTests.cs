@@ -98,6 +98,21 @@ public sealed class OtherLifeTests
         await Wait.UntilAsync(() => node.Describe().Nodes[0].Problem is null);
     }
 
+    [Fact]
+    public async Task An_old_member_ends_the_restarts_of_a_founder_only_until_one_has_succeeded()
+    {
+        await using var cluster = new TestCluster(1);
+        foreach (var (isClaimed, fails) in new[] { (true, true), (true, true), (true, true), (false, false), (true, false), (true, false) })
+        {
+            var node = await cluster.StartAsync(0);
+            await node.FirstReady.WithPatience();
+            if (isClaimed)
+                node.Runtime.Refusals.RecordRefusal(4, RefusalCode.Incarnation, "another directory", node.Runtime.Members);
+            Assert.Equal(fails, await FailsAsync(node));
+            await cluster.StopAsync(0);
+        }
+    }
+
     private static async Task<DirectoryCopy[]> RunAndCopyAsync(TestCluster cluster)
     {
         await cluster.StartAllAsync();
