@@ -11,22 +11,52 @@ internal sealed class IndexCounter(RecordStore store, IndexQuery query, ReadOpti
     /// <summary>A transaction can read so many entries, and those that are added meanwhile.</summary>
     private const int MaxOfOneMoment = 40_000;
 
+    /// <summary>A request that times out knows the cause, so it may fail first.</summary>
+    private static readonly TimeSpan Grace = TimeSpan.FromMilliseconds(100);
+
+    private static readonly TimeSpan LongestTimer = TimeSpan.FromDays(49);
+
     private readonly TenantClient _client = store.Client.AdmitOnce(options.Timeout);
+    private readonly long _began = store.Client.Clock.GetTimestamp();
+    private CancellationToken _token;
+
+    /// <summary>The rest of the caller's timeout; null if it has given none.</summary>
+    private TimeSpan? Left => options.Timeout - _client.Clock.GetElapsedTime(_began) is not { } left ? null
+        : left > TimeSpan.Zero ? left : throw TimedOut();
 
     // A lagging replica could hold a half-built index, so even a stale count asks for current keys.
-    private ReadOptions Current => new() { Timeout = options.Timeout };
+    private ReadOptions Current => new() { Timeout = Left };
 
+    /// <summary>Counts. A given timeout is for the whole call, and the default one for each request, so that a range can have any length.</summary>
     public async ValueTask<long> CountAsync()
     {
-        var began = _client.Clock.GetTimestamp();
+        // A walk over pages gives each page the timeout of the first.
+        using var timer = options.Timeout is { } limit && limit < LongestTimer ? new CancellationTokenSource(limit + Grace, _client.Clock) : null;
+        using var linked = timer is null ? null : CancellationTokenSource.CreateLinkedTokenSource(token, timer.Token);
+        _token = linked?.Token ?? token;
+        try
+        {
+            return await CountWithCurrentIndexAsync().ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (linked is { IsCancellationRequested: true })
+        {
+            token.ThrowIfCancellationRequested();
+            throw TimedOut();
+        }
+    }
+
+    private static UnavailableException TimedOut() => new(UnavailableCause.Other, "The range of the index was not counted within the timeout.");
+
+    private async ValueTask<long> CountWithCurrentIndexAsync()
+    {
         for (var rounds = 1; ; rounds++)
         {
             var (known, ranges) = await ResolveAsync().ConfigureAwait(false);
             var count = await CountAsync(ranges).ConfigureAwait(false);
-            if (known.IsSame(await _client.GetAsync(store.Keys.Definitions, Current, token).ConfigureAwait(false)))
+            if (known.IsSame(await _client.GetAsync(store.Keys.Definitions, Current, _token).ConfigureAwait(false)))
                 return count;
             store.Forget();
-            if (_client.Clock.GetElapsedTime(began) is var time && time > (options.Timeout ?? _client.Timeout))
+            if (_client.Clock.GetElapsedTime(_began) is var time && time > (options.Timeout ?? _client.Timeout))
                 throw new TransactionConflictException(store.Keys.Definitions, rounds, time);
         }
     }
@@ -63,7 +93,7 @@ internal sealed class IndexCounter(RecordStore store, IndexQuery query, ReadOpti
     {
         var pages = new List<CountedPage>();
         foreach (var branch in ranges.Branches)
-            pages.AddRange(await _client.CountPagesAsync(branch.Whole, valuesOnly: true, Current, token).ConfigureAwait(false));
+            pages.AddRange(await _client.CountPagesAsync(branch.Whole, valuesOnly: true, Current, _token).ConfigureAwait(false));
         return pages;
     }
 
@@ -71,14 +101,14 @@ internal sealed class IndexCounter(RecordStore store, IndexQuery query, ReadOpti
     private async ValueTask<long> CountOwnersAsync(EntryRanges ranges)
     {
         var (owners, stale) = (new ListedRecords(), new StaleEntries());
-        var listing = new ScanOptions { PageSize = ScanOptions.DefaultPageSize, Timeout = options.Timeout };
+        var listing = new ScanOptions { PageSize = ScanOptions.DefaultPageSize, Timeout = Left };
         var isDoubtful = store.MayOutliveRecord(TimeSpan.Zero);
         foreach (var branch in ranges.Branches)
         {
-            await foreach (var page in _client.Scan(branch.Whole, listing, token).Chunk(listing.PageSize).ConfigureAwait(false))
+            await foreach (var page in _client.Scan(branch.Whole, listing, _token).Chunk(listing.PageSize).ConfigureAwait(false))
             {
                 var expired = await FindExpiredAsync(ranges.Index, Array.FindAll(page, entry => isDoubtful(entry.Entry))).ConfigureAwait(false);
-                await stale.TryDeleteAsync(_client, expired, options.Timeout ?? _client.Timeout, token).ConfigureAwait(false);
+                await stale.TryDeleteAsync(_client, expired, Left ?? _client.Timeout, _token).ConfigureAwait(false);
                 foreach (var entry in page.ExceptBy(expired.Select(static entry => entry.Key), static entry => entry.Key, KeyComparer.Instance))
                     owners.Add(store.Keys.OwnerOf(entry.Entry));
             }
@@ -92,7 +122,7 @@ internal sealed class IndexCounter(RecordStore store, IndexQuery query, ReadOpti
         try
         {
             var owners = Array.ConvertAll(entries, entry => store.Keys.OwnerOf(entry.Entry));
-            var records = await _client.GetPlainAsync(owners, Current, token).ConfigureAwait(false);
+            var records = await _client.GetPlainAsync(owners, Current, _token).ConfigureAwait(false);
             return [.. entries.Where((entry, i) => !store.Keys.IsHit(index, entry, records[i]))];
         }
         catch (LimitExceededException) when (entries.Length > 1)
@@ -103,5 +133,5 @@ internal sealed class IndexCounter(RecordStore store, IndexQuery query, ReadOpti
     }
 
     private Task<T> ReadAtOneMomentAsync<T>(Func<TenantTransaction, Task<T>> read) =>
-        _client.ReadAtOneMomentAsync(read, new RequestOptions { Timeout = options.Timeout }, token);
+        _client.ReadAtOneMomentAsync(read, new RequestOptions { Timeout = Left }, _token);
 }

@@ -153,6 +153,20 @@ public class ExpiringRecordTests
         Assert.InRange(runs, 2, 4);
     }
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(4)]
+    public async Task The_timeout_of_a_count_is_for_all_its_requests(int partitions)
+    {
+        await using var t = await StartAsync(partitions, 5, _ => Month);
+        var (range, clock) = (IndexRange.AnyOf([.. Enumerable.Range(5, 100).Cast<object?>()]), t.RemoteTenant.Client.Clock);
+        var began = clock.GetTimestamp();
+        Assert.Equal(1, await t.Remote.CountAsync("age", range, new() { Timeout = 12 * Month }));
+        var whole = clock.GetElapsedTime(began);
+        await Assert.ThrowsAsync<UnavailableException>(async () => await t.Remote.CountAsync("age", range, new() { Timeout = whole / 4 }));
+        Assert.InRange(clock.GetElapsedTime(began), whole, whole * 1.5);
+    }
+
     [Fact]
     public async Task A_leased_record_is_not_counted_by_an_entry_that_lacks_the_lease()
     {
