@@ -1,25 +1,19 @@
 using System.Buffers.Binary;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Hosting.Indexes;
 
 /// <summary>The expiry of a record's entries.</summary>
 /// <param name="Options">Options of their puts.</param>
-/// <param name="Excess">Longest time by which they outlive the record; null if it is unknown, or they do not expire.</param>
-internal readonly record struct EntryExpiry(WriteOptions Options, TimeSpan? Excess = null);
+/// <param name="Mark">Their mark of <see cref="EntryMargin"/>; null if the margin is unknown, or they do not expire.</param>
+internal readonly record struct EntryExpiry(WriteOptions Options, uint? Mark = null);
 
 /// <summary>Decides how long the entries of a record live, and what an entry proves about its record. See docs/inside/index-reads.md.</summary>
 /// <remarks>Invariant: in one partition a new entry ends with its record, and in several after it (<c>ExpiringRecordTests</c>).</remarks>
 internal static class EntryLifetime
 {
-    // Two groups stamp a transaction at different times, and each log time can run 1 % fast or slow.
-    private const int DriftDivisor = 40;
-
-    // Persisted: the mark in the first four bytes of an entry. Its low bits are 0 for no excess, or n for up to 2^n seconds.
-    private const uint Mark = 0xE7A15C40, ExcessMask = 0x3F;
-    private const int MarkLevel = 6;
-
-    private static readonly TimeSpan Margin = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan Margin = TimeSpan.FromMilliseconds(EntryMargin.Least);
 
     /// <summary>An entry that cannot join its record's lease gets this time to live, so that readers check and remove it.</summary>
     private static readonly TimeSpan BeyondAnyLease = TimeSpan.FromDays(36_500);
@@ -43,15 +37,15 @@ internal static class EntryLifetime
             options = earlier.Options;
         return options.KeepExpiry ? store.ExpiryOfEntries(key, transaction.Reads.GetValueOrDefault(key))
             : options.ExpiresAfter is not { } time ? new(new WriteOptions { Lease = options.Lease })
-            : store.IsInOnePartition() ? new(new WriteOptions { ExpiresAfter = time }, TimeSpan.Zero)
-            : Outlasting(time);
+            : !store.IsInOnePartition() || store.Client.Executor.FeatureLevel < EntryMargin.Level ? Outlasting(time)
+            : new(new WriteOptions { ExpiresAfter = time }, store.Keys.HasTag ? EntryMargin.ExactUnderTag : EntryMargin.Exact);
     }
 
-    /// <summary>Writes an entry. A known excess replaces the first half of the hash in its value.</summary>
+    /// <summary>Writes an entry. A mark replaces the first half of the hash in its value.</summary>
     public static void PutEntry(this RecordStore store, TenantTransaction transaction, byte[] key, byte[] value, EntryExpiry expiry)
     {
-        if (expiry.Excess is { } excess && store.Client.Executor.FeatureLevel >= MarkLevel)
-            BinaryPrimitives.WriteUInt32BigEndian(value, Mark | (excess == TimeSpan.Zero ? 0 : (uint)Math.Ceiling(Math.Log2(excess.TotalSeconds))));
+        if (expiry.Mark is { } mark && store.Client.Executor.FeatureLevel >= EntryMargin.Level)
+            BinaryPrimitives.WriteUInt32BigEndian(value, mark);
         transaction.Put(key, value, expiry.Options);
     }
 
@@ -77,9 +71,7 @@ internal static class EntryLifetime
             && (ExcessSecondsOf(entry) is not { } excess || (!(excess == 0 && isTogether) && end.ToUnixTimeSeconds() - excess <= horizon));
     }
 
-    private static double? ExcessSecondsOf(Entry entry) =>
-        !BinaryPrimitives.TryReadUInt32BigEndian(entry.Value.Span, out var first) || (first & ~ExcessMask) != Mark ? null
-        : first == Mark ? 0 : Math.ScaleB(1, (int)(first & ExcessMask));
+    private static double? ExcessSecondsOf(Entry entry) => EntryMargin.ExcessSecondsOf(entry.Value.Span);
 
     private static DateTimeOffset NowAt(this RecordStore store, ReadOnlyMemory<byte> key)
     {
@@ -89,8 +81,8 @@ internal static class EntryLifetime
 
     private static EntryExpiry Outlasting(TimeSpan time)
     {
-        // The clocks can use up the margin, or double it.
-        var margin = (time / DriftDivisor) + Margin;
-        return time > TimeSpan.MaxValue / 2 ? default : new(new WriteOptions { ExpiresAfter = time + margin }, 2 * margin);
+        var margin = EntryMargin.For((long)time.TotalMilliseconds);
+        return time > TimeSpan.MaxValue / 2 ? default
+            : new(new WriteOptions { ExpiresAfter = time + TimeSpan.FromMilliseconds(margin) }, EntryMargin.MarkOf(margin));
     }
 }

@@ -93,6 +93,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
                 plan.FirstOrDefault(p => (p.Target.Tenant, p.Target.Database) == (target.Tenant, target.Database)).Source
                     ?? new BackupTenant { Name = target.Name, Partitions = [] },
                 target,
+                executor.FeatureLevel,
                 buffers,
                 route => new PartitionImport(requests, reporter, route, restore.Order, backup.Header.Time.ToUnixTimeMilliseconds()))));
             await LoadAsync(backup, loads, revisions, options, reporter, renewal.Token).ConfigureAwait(false);

@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
@@ -15,15 +16,20 @@ internal sealed class TenantLoad : IDisposable
     private readonly TenantMap _map;
     private readonly ElementRoutes _elements;
     private readonly int _partBytes;
+    private readonly bool _addsMargins;
+
+    // Digest of the backup minus that of the imports.
     private ContentDigest _dropped;
 
-    public TenantLoad(BackupTenant source, RestoredTenant target, ImportBuffers buffers, Func<PartitionRoute, PartitionImport> import)
+    public TenantLoad(BackupTenant source, RestoredTenant target, int level, ImportBuffers buffers, Func<PartitionRoute, PartitionImport> import)
     {
         (Source, Target, _map) = (source, target, new TenantMap(target.Record));
         _elements = new ElementRoutes(source.Name);
         Guards = RestorePlan.GuardsOf(source, _map);
         Imports = [.. target.Record.Partitions.Select(p => import(p.Route))];
         _partBytes = buffers.PartBytesOf(Imports.Count);
+        // At a lower feature level, a later split would give no index entry a margin.
+        _addsMargins = Imports.Count > 1 || level < EntryMargin.Level;
     }
 
     public BackupTenant Source { get; }
@@ -60,6 +66,13 @@ internal sealed class TenantLoad : IDisposable
     /// <returns>The size of the records, including those that are not restored.</returns>
     public async Task<RestoreSize> AddAsync(ReadOnlyMemory<byte> records, BackupPartition source, CancellationToken cancellationToken)
     {
+        using var extended = new PooledBuffer();
+        if (_addsMargins && EntryMargin.TryAdd(records.Span, source.LogTime, extended))
+        {
+            _dropped.Add(new ContentDigest(unchecked(DigestOf(records.Span, source) - DigestOf(extended.Span, source))));
+            records = extended.Memory;
+        }
+
         var size = default(RestoreSize);
         while (AddUntilFull(ref records, ref size, source) is { } full)
             await full.SendAsync(cancellationToken).ConfigureAwait(false);
@@ -80,6 +93,14 @@ internal sealed class TenantLoad : IDisposable
     {
         foreach (var import in Imports)
             import.Dispose();
+    }
+
+    private static UInt128 DigestOf(ReadOnlySpan<byte> records, BackupPartition source)
+    {
+        var digest = default(ContentDigest);
+        for (var read = new TransferredRecords(records); read.MoveNext();)
+            digest.Add(read, source.LogTime);
+        return digest.Value;
     }
 
     /// <summary>Takes records until a partition has enough for an entry, and returns that partition; null when no record is left.</summary>

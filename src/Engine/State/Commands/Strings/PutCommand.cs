@@ -122,11 +122,21 @@ public readonly ref struct PutCommand : IRecordCommand<PutCommand>
             _ => true,
         };
         if (holds)
-            context.Keys.Write(Key, ValueKind.Bytes, Expiry, before, Value);
+            Write(context, before);
         context.Reply.Write(holds ? ResultStatus.Ok : ResultStatus.ConditionFailed);
         if (!ReturnOld)
             return;
         context.Reply.Buffer.WriteByte(existed ? (byte)1 : (byte)0);
         context.Reply.Buffer.Write(context.Scratch.Span);
+    }
+
+    private void Write(CommandContext context, RecordHeader before)
+    {
+        var value = Value;
+        var expiry = Expiry;
+        // The writer of an index entry may not know yet that its tenant has several partitions.
+        if (expiry.Mode == ExpiryMode.After && context.Partition.Quota.GuardsNeedTags && context.Level >= EntryMargin.Level)
+            EntryMargin.AddToPut(Key, ref value, ref expiry);
+        context.Keys.Write(Key, ValueKind.Bytes, expiry, before, value);
     }
 }

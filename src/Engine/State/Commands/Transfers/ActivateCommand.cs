@@ -85,7 +85,7 @@ public static class ActivateCommand
         // Since the release, no owner could renew a lock.
         if (context.Level >= 3 && from != BeginImportCommand.Backup)
             context.PartitionWriter.RenewImportedLocks();
-        context.Transfer.Write(context.PartitionNumber, transfer.TimeShift, reader.Rest, renewsLocks: context.Level >= 3);
+        ImportCommand.WriteRecords(context, transfer, reader.Rest, renewsLocks: context.Level >= 3);
         var expired = new List<RecordName>();
         // The received changes already report keys that have expired in the other group since the release. This group must not
         // report them again.

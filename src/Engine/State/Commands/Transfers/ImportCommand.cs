@@ -1,6 +1,7 @@
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
+using RaftKv.Engine.State.Partitions;
 
 namespace RaftKv.Engine.State.Commands.Transfers;
 
@@ -36,6 +37,15 @@ public static class ImportCommand
     public static bool IsFromBackup(ReadOnlySpan<byte> command) =>
         new ByteReader(command[CommandEnvelope.Size..]).TryReadUInt32(out var from) && from == BeginImportCommand.Backup;
 
+    /// <summary>Stores arriving records. A move converts equal expiry times with different shifts, so index entries need a margin.</summary>
+    internal static void WriteRecords(CommandContext context, PartitionTransfer transfer, ReadOnlySpan<byte> records, bool renewsLocks)
+    {
+        using var extended = new PooledBuffer();
+        var isExtended = context.Level >= EntryMargin.Level && transfer.Peer != BeginImportCommand.Backup
+            && EntryMargin.TryAdd(records, context.Time - transfer.TimeShift, extended);
+        context.Transfer.Write(context.PartitionNumber, transfer.TimeShift, isExtended ? extended.Span : records, renewsLocks);
+    }
+
     private static bool TryApply(CommandContext context, ReadOnlySpan<byte> body)
     {
         var reader = new ByteReader(body);
@@ -48,7 +58,7 @@ public static class ImportCommand
 
         if (part == transfer.Parts + 1)
         {
-            context.Transfer.Write(context.PartitionNumber, transfer.TimeShift, reader.Rest);
+            WriteRecords(context, transfer, reader.Rest, renewsLocks: false);
             context.PartitionWriter.Write(0, default, transfer with { Parts = part });
         }
 
