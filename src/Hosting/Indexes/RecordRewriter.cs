@@ -49,12 +49,12 @@ internal sealed class RecordRewriter(RecordStore store, CancellationToken cancel
         }
     }
 
-    /// <summary>Stores the records that an index would miss as the store's type writes them.</summary>
+    /// <summary>Stores the records that an index would miss as the store's type writes them. Their writer can be a later version.</summary>
     public Task NormalizeAsync(string name, RecordConversion writeAgain) => _steps.WalkAsync(
         store.Keys.Records,
         (transaction, step) => ConvertAsync(transaction, step, record =>
             step.Stored.Find(name) is { } index && store.Shape!.ViewOf(index).FindMismatch(record.Entry.Value) is not null
-                ? writeAgain(record) : record.Entry.Value),
+                ? UnknownMembers.Keep(store.Shape!.Type, record.Entry.Value, writeAgain(record)) : record.Entry.Value),
         _ => { });
 
     private static RewriteReport Describe(RewriteState state) =>

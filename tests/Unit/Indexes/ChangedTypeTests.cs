@@ -105,6 +105,18 @@ public class ChangedTypeTests
     }
 
     [Fact]
+    public async Task A_declared_rewrite_keeps_the_properties_that_a_later_version_writes()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        using var declared = t.Node.Tenants.DeclareRecords("p/", TypeOf<Third>(), set => set.Index("n", r => r.Upper).Rewrite(1, r => r));
+        await t.Tenant.Records<Third>().RewriteAsync(1, r => r);
+        var (later, record) = (Open<Fourth>(t.RemoteTenant), new Fourth("a", "note", new(7)));
+        await later.PutAsync("1", record);
+        Assert.Equal("1", await KeysAsync(t.Tenant.Records<Third>(), "A"));
+        Assert.Equal(record, (await later.GetAsync("1"))?.Value);
+    }
+
+    [Fact]
     public async Task An_entry_that_another_runtime_has_folded_is_replaced()
     {
         await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
@@ -212,6 +224,8 @@ public class ChangedTypeTests
 
         public Place Home { get; set; } = new() { City = "Oslo" };
     }
+
+    private sealed record Fourth(string Title, string Note, Box<int> Home);
 
     private sealed class Place
     {
