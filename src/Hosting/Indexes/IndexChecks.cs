@@ -24,7 +24,9 @@ internal static class IndexChecks
         {
             // A full tenant and a token that only reads still need their indexes.
             var mismatch = await store.FindMismatchAsync(steps, index, CheckState.Pending, cancellationToken).ConfigureAwait(false);
-            shape.ViewOf(store.Cached?.Stored.FindSame(index) ?? index).State = mismatch is null ? CheckState.Passed : CheckState.Pending;
+            // The result lives in the cached definitions, which a caller that stops waiting removes.
+            var known = await store.ReadIndexesAsync(default, cancellationToken).ConfigureAwait(false);
+            shape.ViewOf(known.Stored.FindSame(index) ?? index).State = mismatch is null ? CheckState.Passed : CheckState.Pending;
             return mismatch;
         }
     }

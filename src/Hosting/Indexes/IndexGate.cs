@@ -18,9 +18,14 @@ internal static class IndexGate
         if (!index.IsReady)
             throw new IndexNotReadyException(store.Keys.Prefix, name, "is not built yet: AddIndexAsync continues the build");
         var state = store.Shape?.ViewOf(index).State ?? CheckState.Passed;
-        if (state == CheckState.Passed || (state == CheckState.Presumed && store.Schemas.Jobs.HasAwaitedFirstCheck(store, name)))
+        if (state == CheckState.Passed)
             return index;
-        throw store.Postpone(transaction, name, wanted?.Shape == store.Shape ? wanted : null, isBrief: state == CheckState.Presumed);
+        var own = wanted?.Shape == store.Shape ? wanted : null;
+        if (state != CheckState.Presumed || !store.Schemas.Jobs.HasAwaitedFirstCheck(store, name))
+            throw store.Postpone(transaction, name, own, isBrief: state == CheckState.Presumed);
+        // An outage can have ended the first check. A restore or version 0.5 can have removed its result.
+        store.Schemas.Jobs.Start(store, name, own);
+        return index;
     }
 
     public static IndexNotReadyException Missing(this RecordStore store, StoredIndexes stored, string name)

@@ -117,6 +117,38 @@ public class ChangedTypeTests
     }
 
     [Fact]
+    public async Task A_full_tenant_keeps_the_result_of_a_check_that_outlasts_its_caller()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await Open<Box<int>>(t.Tenant).AddIndexAsync("n", ["Value"]);
+        await Open<Box<int>>(t.Tenant).PutAsync("1", new(7));
+        await t.Node.Tenants.AlterAsync(IndexedTenant.Name, s => s with { MaxBytes = 10 });
+        var caller = new RecordStore(t.Tenant.Client, "p/");
+        var resolver = new DefaultJsonTypeInfoResolver();
+        resolver.Modifiers.Add(type =>
+        {
+            if (type.Type == typeof(Box<int>))
+                type.OnDeserialized = _ => caller.Forget();
+        });
+        var shape = RecordShape.Of(TypeOf<Box<int>>(new(JsonSerializerOptions.Web) { TypeInfoResolver = resolver }));
+        Assert.Null(await caller.Schemas.Jobs.Start(new RecordStore(caller.Client, "p/") { Shape = shape }, "n", null).Ended);
+        var known = await caller.ReadIndexesAsync(default, CancellationToken.None);
+        Assert.Equal(CheckState.Passed, shape.ViewOf(known.Stored.Indexes[0]).State);
+    }
+
+    [Fact]
+    public async Task Reads_that_no_longer_wait_for_a_first_check_still_start_it()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        var store = new RecordStore(t.Tenant.Client, "p/") { Shape = RecordShape.Of(TypeOf<Second>()) };
+        await store.Schemas.Jobs.AwaitFirstCheckAsync(store, "n", null, TimeSpan.Zero, CancellationToken.None);
+        await store.Schemas.Jobs.Start(store, "n", null).Ended;
+        await DefineAsReleasedAsync(t.Tenant, "rank", FieldKind.Number);
+        await Open<First>(t.Tenant).PutAsync("1", new("a"));
+        await Wait.UntilAsync(async () => await Record.ExceptionAsync(() => KeysAsync(Open<Second>(t.Tenant), 3)) is IndexNotReadyException);
+    }
+
+    [Fact]
     public async Task An_entry_that_another_runtime_has_folded_is_replaced()
     {
         await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
