@@ -25,7 +25,7 @@ internal sealed class PropertyProbe
         var anyCase = leaf.Owner.Options.PropertyNameCaseInsensitive && steps.All(step => step.Owner.Kind != JsonTypeInfoKind.Dictionary);
         Field = new([.. steps.Select(step => step.Name)], WritesNumberAsText(leaf.Type) ? FieldKind.Other : KindOf(leaf.Type), anyCase, null);
         var defaults = Array.ConvertAll(steps, ReadDefault);
-        if (defaults[^1].Json is not "null" and var json)
+        if ((defaults[^1].Json == "null" ? OmittedZeroOf(leaf) : defaults[^1].Json) is not "null" and var json)
             Field = Field with { Omitted = JsonElement.Parse(json) };
         _hasFixedDefault = defaults.All(each => each.IsFixed) && defaults[..^1].All(each => each.Json == "null");
         var changes = string.Join('\n', FindChanges(leaf).Distinct().Order(StringComparer.Ordinal));
@@ -69,6 +69,11 @@ internal sealed class PropertyProbe
         && Try(() => JsonSerializer.SerializeToElement(Convert.ChangeType(123, Plain(type.Type), CultureInfo.InvariantCulture), type))
             is { ValueKind: JsonValueKind.String } json
         && !double.TryParse(json.GetString(), NumberStyles.Float, CultureInfo.InvariantCulture, out _);
+
+    /// <summary>Returns the zero that the serializer can leave out. <c>AddIndexAsync</c> of version 0.5 requires a stored default then.</summary>
+    private static string OmittedZeroOf(PathStep step) => FindByJsonName(step.Owner, step.Name) is { } property
+        && (property.ShouldSerialize is not null || property.Options.DefaultIgnoreCondition == JsonIgnoreCondition.WhenWritingDefault)
+            ? Try(() => Write(step, ZeroOf(step.Type.Type))) ?? "null" : "null";
 
     private static IEnumerable<JsonTypeInfo> OwnersOf(PathStep step) => FamilyOf(step.Owner).Where(type => !type.Type.IsAbstract);
 

@@ -149,6 +149,13 @@ public class ChangedTypeTests
     }
 
     [Fact]
+    public void A_property_whose_zero_is_omitted_has_the_default_that_the_last_release_requires()
+    {
+        Assert.Equal(0, RecordShape.Of(TypeOf<Numbered>(Sparse)).FieldOf(["number"]).Omitted?.GetInt32());
+        Assert.Null(RecordShape.Of(TypeOf<Numbered>()).FieldOf(["number"]).Omitted);
+    }
+
+    [Fact]
     public async Task An_entry_that_another_runtime_has_folded_is_replaced()
     {
         await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
@@ -258,6 +265,8 @@ public class ChangedTypeTests
     }
 
     private sealed record Fourth(string Title, string Note, Box<int> Home);
+
+    private sealed record Numbered([property: JsonRequired] int Number);
 
     private sealed class Place
     {
