@@ -4,7 +4,21 @@ using RaftKv.Hosting.Requests;
 namespace RaftKv.Hosting.Indexes;
 
 /// <summary>An index that the application relies on, with the type that has named it.</summary>
-internal sealed record WantedIndex(IndexDefinition Definition, RecordShape Shape, IProgress<IndexDescription>? Progress = null);
+internal sealed record WantedIndex(IndexDefinition Definition, RecordShape Shape, IProgress<IndexDescription>? Progress = null)
+{
+    /// <summary>True if this instance has seen that the index which it has added was dropped or redefined.</summary>
+    public bool IsDropped { get; init; }
+
+    /// <summary>Returns the state of an added index under these definitions. A drop leaves its id used; a restore or a flush takes it back.</summary>
+    public WantedIndex Follow(StoredIndexes stored)
+    {
+        var index = stored.Find(Definition.Name);
+        var id = index?.Id ?? Definition.Id;
+        var isDropped = index is not null ? !index.Matches(Definition) : IsDropped
+            || (id < stored.NextId && !stored.IsAbandoned(Definition.Name) && !stored.Indexes.Select(static other => other.Id).Contains(id));
+        return id == Definition.Id && isDropped == IsDropped ? this : this with { Definition = Definition with { Id = id }, IsDropped = isDropped };
+    }
+}
 
 /// <summary>A record set as the application has declared it.</summary>
 /// <param name="Keys">The keys.</param>
@@ -65,6 +79,7 @@ internal sealed record DeclaredSet(
             first ??= failure;
         }
 
+        await new IndexBuilder(store, Stopping).RemoveLeftoversAsync(known.Stored).ConfigureAwait(false);
         await RewriteAsync(store).ConfigureAwait(false);
         if (first is not null)
             throw first;

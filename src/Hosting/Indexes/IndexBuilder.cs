@@ -40,26 +40,38 @@ internal sealed class IndexBuilder(RecordStore store, CancellationToken cancella
         var old = stored.Find(name) ?? throw store.Missing(stored, name);
         var wanted = store.Declared?.Find(name)?.Definition
             ?? old with { Fields = Array.ConvertAll(old.Fields, field => store.Shape!.FindProperty(field.Path)?.Field ?? field) };
+        await RemoveLeftoversAsync(stored).ConfigureAwait(false);
         await ReplaceAsync(old, wanted, progress).ConfigureAwait(false);
     }
 
-    public Task<bool> DropAsync(string name) => RemoveAsync(index => index.Name == name || index.Name == name + SuccessorSuffix);
+    public Task<bool> DropAsync(string name) =>
+        ShrinkAsync(stored => stored.Without(index => index.Name == name || index.Name == name + SuccessorSuffix).WithAbandoned(name, false));
+
+    /// <summary>Deletes the entries that an interrupted drop or rebuild has left.</summary>
+    public async Task RemoveLeftoversAsync(StoredIndexes? stored = null)
+    {
+        try
+        {
+            await store.RemoveDroppedAsync(_steps, stored ?? (await ReadAsync().ConfigureAwait(false)).Stored).ConfigureAwait(false);
+        }
+        catch (RaftKvException e) when (Obstacles.Of(e) == Obstacle.Denied)
+        {
+            // A token that only reads leaves them to other instances.
+        }
+    }
 
     private ValueTask<KnownIndexes> ReadAsync() => store.ReadIndexesAsync(default, cancellationToken);
 
-    private Task<bool> RemoveAsync(Func<IndexDefinition, bool> isRemoved) => ShrinkAsync(stored => stored.Indexes.Where(index => !isRemoved(index)));
-
     /// <summary>Stores fewer indexes, and deletes the entries of the others. Returns false if their number stays.</summary>
-    private async Task<bool> ShrinkAsync(Func<StoredIndexes, IEnumerable<IndexDefinition>> keep)
+    private async Task<bool> ShrinkAsync(Func<StoredIndexes, StoredIndexes> shrink)
     {
         var (hasShrunk, rest) = await store.ChangeAsync(async transaction =>
         {
             var stored = (await store.ReadIndexesAsync(transaction).ConfigureAwait(false)).Stored;
-            var next = stored with { Indexes = [.. keep(stored)] };
-            if (next.Indexes.Length == stored.Indexes.Length)
-                return (false, stored);
-            transaction.Put(Keys.Definitions, next.ToBytes());
-            return (true, next);
+            var next = shrink(stored);
+            if (next != stored)
+                transaction.Put(Keys.Definitions, next.ToBytes());
+            return (next.Indexes.Length < stored.Indexes.Length, next);
         }, cancellationToken).ConfigureAwait(false);
         await store.RemoveDroppedAsync(_steps, rest).ConfigureAwait(false);
         return hasShrunk;
@@ -78,14 +90,14 @@ internal sealed class IndexBuilder(RecordStore store, CancellationToken cancella
         }
         catch (DuplicateValueException e)
         {
-            await RemoveAsync(index => index.Name == successor.Name).ConfigureAwait(false);
+            await ShrinkAsync(stored => stored.Without(index => index.Name == successor.Name)).ConfigureAwait(false);
             throw new DuplicateValueException(e.Duplicates, "The old index stays: correct the records, and repeat the call.");
         }
 
         var mismatch = await store.CheckAsync(successor, cancellationToken).ConfigureAwait(false);
-        await _steps.RetryAsync(() => ShrinkAsync(stored => stored.FindSame(successor) is { IsReady: true } ready
-            ? stored.With(ready with { Name = old.Name }).Indexes.Where(index => index.Name != old.Name || index.Id == ready.Id)
-            : throw Dropped(old))).ConfigureAwait(false);
+        await _steps.RetryAsync(() => ShrinkAsync(stored => stored.FindSame(successor) is not { IsReady: true } ready ? throw Dropped(old)
+            : ready.Name == old.Name ? stored
+            : stored.Without(index => index.Name == old.Name).With(ready with { Name = old.Name }))).ConfigureAwait(false);
         return mismatch is null ? successor with { Name = old.Name } : throw new IndexNotReadyException(Keys.Prefix, old.Name, mismatch);
     }
 
@@ -124,7 +136,9 @@ internal sealed class IndexBuilder(RecordStore store, CancellationToken cancella
         catch (QuotaExceededException e) when (Obstacles.Of(e) == Obstacle.Full)
         {
             // Other writes have taken the room, or one partition lacks it. A half-built index would keep the tenant full.
-            await _steps.RetryAsync(() => RemoveAsync(other => other.Id == index.Id && !other.IsReady)).ConfigureAwait(false);
+            var isMissed = index.Unique && !index.Name.EndsWith(SuccessorSuffix, StringComparison.Ordinal);
+            await _steps.RetryAsync(() => ShrinkAsync(stored => stored.FindSame(index) is { IsReady: false }
+                ? stored.Without(other => other.Id == index.Id).WithAbandoned(index.Name, isMissed) : stored)).ConfigureAwait(false);
             var message = $"The index {wanted.Name} of the records '{Keys.Prefix}' was removed again, because its build has filled a partition's "
                 + $"share of {e.Limit} in the quota {e.Quota}. Raise the quota, or delete data.";
             throw new QuotaExceededException(message) { Quota = e.Quota, Limit = e.Limit };
@@ -169,7 +183,8 @@ internal sealed class IndexBuilder(RecordStore store, CancellationToken cancella
             id++;
         var added = wanted with { Id = id, IsReady = wasEmpty && !await HasKeysAsync(Keys.Records).ConfigureAwait(false) };
         var state = added.IsReady ? CheckState.Passed : CheckState.Pending;
-        added = added with { Checks = store.Shape is { } shape ? [new(shape.ViewOf(wanted).Forms, 0, state)] : [] };
+        added = added with { IsFolded = added.IgnoreCase, Checks = store.Shape is { } shape ? [shape.ViewOf(wanted).CreateCheck(0, state)] : [] };
+        stored = stored.WithAbandoned(added.Name, false);
         if (added.IsReady)
             transaction.Put(Keys.HeadOf(id), BuildState.None.ToBytes());
         transaction.Put(Keys.Definitions, (stored with { NextId = id + 1, Indexes = [.. stored.Indexes, added] }).ToBytes());

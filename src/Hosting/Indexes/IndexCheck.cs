@@ -1,4 +1,5 @@
 using System.Text.Json;
+using System.Text.Json.Serialization;
 
 namespace RaftKv.Hosting.Indexes;
 
@@ -31,12 +32,21 @@ internal sealed record FieldForm(string Changes, bool MayBeMissing)
 /// <param name="State">State of the comparison.</param>
 internal sealed record IndexCheck(FieldForm[] Forms, ulong Since, CheckState State)
 {
+    /// <summary>For each field, the encoded values that are known to read as they are stored. Null if no field has any.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string[][]? SafeValues { get; init; }
+
     /// <summary>True if the statement also holds for a record from a writer with other forms, or without a type.</summary>
     public bool HoldsFor(IndexField[] fields, JsonElement record, FieldForm[]? writer) => fields.Index().All(pair =>
     {
         var (field, form, other) = (pair.Item, Forms[pair.Index], writer?[pair.Index]);
         var isMissing = field.IsMissingIn(record);
         return form == other || form.TakesAll() || ((form.MayBeMissing || !isMissing)
-            && (form.Changes.Length == 0 || form.Changes == other?.Changes || (field.IsList ? field.ValuesIn(record).Length == 0 : isMissing)));
+            && (form.Changes.Length == 0 || form.Changes == other?.Changes || (field.IsList ? field.ValuesIn(record).Length == 0 : isMissing)
+                || HasSafeValues(field, record, SafeValues?.ElementAtOrDefault(pair.Index))));
     });
+
+    private static bool HasSafeValues(IndexField field, JsonElement record, string[]? safe) => safe is [_, ..] && PropertyProbe.Try(() =>
+        field.ValuesIn(record).All(value => value.ValueKind is not (JsonValueKind.Object or JsonValueKind.Array)
+            && Array.IndexOf(safe, field.Encode(value)) >= 0));
 }

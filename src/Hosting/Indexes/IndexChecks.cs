@@ -23,7 +23,7 @@ internal static class IndexChecks
         catch (RaftKvException e) when (Obstacles.Of(e) is Obstacle.Full or Obstacle.Denied)
         {
             // A full tenant and a token that only reads still need their indexes.
-            var mismatch = await store.FindMismatchAsync(steps, index, CheckState.Pending, cancellationToken).ConfigureAwait(false);
+            var mismatch = await store.FindMismatchAsync(steps, index, repairsCase: false, cancellationToken).ConfigureAwait(false);
             // The result lives in the cached definitions, which a caller that stops waiting removes.
             var known = await store.ReadIndexesAsync(default, cancellationToken).ConfigureAwait(false);
             shape.ViewOf(known.Stored.FindSame(index) ?? index).State = mismatch is null ? CheckState.Passed : CheckState.Pending;
@@ -43,7 +43,7 @@ internal static class IndexChecks
                     + $"because its JSON does not have at '{field}' the value that the property reads as. Let the type write and read the "
                     + "property under that name, or call RebuildIndexAsync if its default has changed. Nothing was changed.");
             if (view?.CanRevoke ?? index.Checks is { Length: > 0 })
-                stored = Revoke(stored, index, record, view);
+                stored = store.Revoke(stored, index, record, view);
         }
 
         return stored;
@@ -73,10 +73,10 @@ internal static class IndexChecks
         var shape = store.Shape!;
         for (var walks = 0; walks < MaxWalks; walks++)
         {
-            var begun = await ChangeAsync((view, revision) => view.Check ?? new(view.Forms, revision, view.State)).ConfigureAwait(false);
+            var begun = await ChangeAsync((view, revision) => view.Check ?? view.CreateCheck(revision, view.State)).ConfigureAwait(false);
             if (begun is null or { State: CheckState.Passed })
                 return null;
-            var mismatch = await store.FindMismatchAsync(steps, index, begun.State, cancellationToken).ConfigureAwait(false);
+            var mismatch = await store.FindMismatchAsync(steps, index, index.IgnoreCase && !index.IsFolded, cancellationToken).ConfigureAwait(false);
             var result = begun with { State = mismatch is null ? CheckState.Passed : CheckState.Pending };
             var ended = await ChangeAsync((view, _) => view.Check?.Since == begun.Since && view.State != CheckState.Passed ? result : view.Check)
                 .ConfigureAwait(false);
@@ -95,6 +95,8 @@ internal static class IndexChecks
                 return null;
             var view = shape.ViewOf(current);
             var next = change(view, known.Entry!.Value.Revision);
+            if (view.Check is not null && next?.State == CheckState.Passed)
+                current = current with { IsFolded = current.IgnoreCase };
             if (next?.State != view.Check?.State)
                 transaction.Put(store.Keys.Definitions, known.Stored.With(Replace(current, view.Check, next)).ToBytes());
             return next;
@@ -104,15 +106,17 @@ internal static class IndexChecks
     private static IndexDefinition Replace(IndexDefinition index, IndexCheck? old, IndexCheck? next) =>
         index with { Checks = [.. (index.Checks ?? []).Where(check => check != old).Append(next).OfType<IndexCheck>().TakeLast(MaxChecks)] };
 
-    private static StoredIndexes Revoke(StoredIndexes stored, IndexDefinition index, ReadOnlyMemory<byte> record, TypedIndex? writer)
+    private static StoredIndexes Revoke(
+        this RecordStore store, StoredIndexes stored, IndexDefinition index, ReadOnlyMemory<byte> record, TypedIndex? writer)
     {
         using var json = RecordKeys.TryParse(record);
-        var kept = Array.FindAll(index.Checks!, check => json is null || check.HoldsFor(index.Fields, json.RootElement, writer?.Forms));
+        var kept = Array.FindAll(index.Checks!, check => json is null || check.HoldsFor(index.Fields, json.RootElement, writer?.Forms)
+            || (store.Declared?.Shape.ViewOf(index) is { } declared && declared.Check == check && declared.FindMismatch(record) is null));
         return kept.Length == index.Checks!.Length ? stored : stored.With(index with { Checks = kept });
     }
 
     private static async Task<string?> FindMismatchAsync(
-        this RecordStore store, IndexSteps steps, IndexDefinition index, CheckState state, CancellationToken cancellationToken)
+        this RecordStore store, IndexSteps steps, IndexDefinition index, bool repairsCase, CancellationToken cancellationToken)
     {
         var (view, needsRepair) = (store.Shape!.ViewOf(index), false);
         if (view.MisreadField is { } misread)
@@ -123,7 +127,7 @@ internal static class IndexChecks
                 return $"would miss records such as '{PrintableText.OfKey(key.Span)}', whose '{field}' the type {store.Shape.Type.Type.Name} reads "
                     + "as another value than is stored: call RewriteAsync, or RebuildIndexAsync if the property has a new default";
             // Version 0.5 has folded the case of letters by the tables of its runtime.
-            needsRepair = needsRepair || (state == CheckState.Presumed && index.IgnoreCase && HasOtherThanAscii(index, record.Value));
+            needsRepair = needsRepair || (repairsCase && HasOtherThanAscii(index, record.Value));
         }
 
         if (needsRepair)

@@ -11,6 +11,10 @@ internal sealed record IndexDefinition(uint Id, string Name, IndexField[] Fields
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public IndexCheck[]? Checks { get; init; }
 
+    /// <summary>True if the entries follow <see cref="CaseFolding"/>. Version 0.5 uses the tables of its runtime, and drops this member.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsFolded { get; init; }
+
     /// <summary>Position of the field that is a list; -1 if there is none.</summary>
     [JsonIgnore]
     public int ListField => Array.FindIndex(Fields, static each => each.IsList);

@@ -46,9 +46,9 @@ internal static class IndexGate
                 AddIfOpen(wanted);
         }
 
-        foreach (var added in store.Schemas.AddedTo(store))
+        foreach (var added in store.Schemas.FollowAdded(store, known.Stored))
         {
-            if (store.IsStillWanted(known.Stored, added))
+            if (!added.IsDropped)
                 AddIfOpen(added);
         }
 
@@ -92,17 +92,6 @@ internal static class IndexGate
             if (Array.Find(taken, entry => entry.IsAmong(held)) is { Key: not null } entry)
                 throw new DuplicateValueException([store.DescribeDuplicate(entry, put.Key, put.New, keys.NameOf(other))], "Nothing was changed.");
         }
-    }
-
-    /// <summary>False if an added index was dropped or redefined. A drop leaves its id used, but a restore or a flush takes the id back.</summary>
-    private static bool IsStillWanted(this RecordStore store, StoredIndexes stored, WantedIndex added)
-    {
-        var (definition, index) = (added.Definition, stored.Find(added.Definition.Name));
-        if (index is null)
-            return stored.NextId <= definition.Id || stored.Indexes.Select(static other => other.Id).Contains(definition.Id);
-        if (index.Id != definition.Id)
-            store.Schemas.SetAdded(store, index.Name, added with { Definition = definition with { Id = index.Id } });
-        return index.Matches(definition);
     }
 
     private static IndexNotReadyException Postpone(

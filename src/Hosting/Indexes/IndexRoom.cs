@@ -6,7 +6,7 @@ internal readonly record struct QuotaUse(TenantQuota Quota, long Used, long Limi
 /// <summary>Compares the size of a new index with the free part of its tenant's quotas.</summary>
 internal static class IndexRoom
 {
-    /// <summary>Allows for the state of the build and for a check.</summary>
+    /// <summary>Allows for the state of the build.</summary>
     private const int SpareBytes = 256;
 
     /// <summary>Returns the refusal of an index that does not fit; otherwise null.</summary>
@@ -18,6 +18,7 @@ internal static class IndexRoom
         var quotas = Array.FindAll(await read(tenant, cancellationToken).ConfigureAwait(false), use => use.Limit > 0);
         if (quotas.Length == 0)
             return null;
+        index = index with { Checks = store.Shape is { } shape ? [shape.ViewOf(index).CreateCheck(0, CheckState.Pending)] : [] };
         long keys = known.Entry is null ? 2 : 1, bytes = (known.Stored with { Indexes = [index] }).ToBytes().Length + SpareBytes;
         await foreach (var (key, record) in steps.ReadRecordsAsync().ConfigureAwait(false))
         {

@@ -13,7 +13,7 @@ namespace RaftKv.Hosting.Indexes;
 /// <remarks>Metadata does not show initializers, setters and converters. A sample that the application's code refuses is left out.</remarks>
 internal sealed class PropertyProbe
 {
-    private const int SampleDepth = 2;
+    private const int SampleDepth = 2, MaxEnumValues = 256;
 
     private readonly string _changes;
     private readonly bool _hasFixedDefault, _isDirect, _canOmit;
@@ -34,12 +34,17 @@ internal sealed class PropertyProbe
             && step.Owner is { PolymorphismOptions: null, Options.ReferenceHandler: null, OnDeserialized: null });
         _canOmit = leaf.Owner.Options.DefaultIgnoreCondition != JsonIgnoreCondition.Never
             || steps.SelectMany(step => step.Properties).Any(pair => pair.Property.ShouldSerialize is not null);
+        SafeValues = changes.Length == 0 || steps.Any(step => IsComputed(step) || OwnersOf(step).Any(owner => owner.OnDeserialized is not null))
+            ? [] : [.. FindSafeValues(leaf)];
     }
 
     public PropertyPath Path { get; }
 
     /// <summary>The field that a new index gets.</summary>
     public IndexField Field { get; }
+
+    /// <summary>The values of an enum that read as they are stored. Empty unless other values do not, as with an enum as text.</summary>
+    public JsonElement[] SafeValues { get; }
 
     /// <summary>Returns how the type reads the values of a stored field.</summary>
     public FieldForm FormOf(IndexField stored) => new(
@@ -161,11 +166,32 @@ internal sealed class PropertyProbe
         _ => ["true", "1", "\"A\"", "\"1\"", "\"2001-02-03\"", .. SamplesOf(FieldKind.Text), .. SamplesOf(FieldKind.Guid)],
     };
 
+    /// <summary>Returns a stored value as each owner of the step would write it back; null for a refusal.</summary>
+    private static IEnumerable<string?> ReadBack(PathStep step, string json) => step.Properties.Length == 0
+        ? [Try(() => Write(step, JsonSerializer.Deserialize(json, step.Type)))]
+        : step.Properties.Select(pair => Read(step, pair.Type, Member(step.Name!, json)));
+
+    private static IEnumerable<JsonElement> FindSafeValues(PathStep step) =>
+        from value in Plain(step.Type.Type) is { IsEnum: true } type ? ValuesOfEnum(type).Append(null) : []
+        let json = Try(() => Write(step, value))
+        where json is not null && ReadBack(step, json).OfType<string>().Distinct().SequenceEqual([json])
+        select JsonElement.Parse(json);
+
+    /// <summary>Lists zero and the members, and then the combinations of flags.</summary>
+    private static IEnumerable<object?> ValuesOfEnum(Type type)
+    {
+        long[] members = [.. Enum.GetValuesAsUnderlyingType(type).Cast<object>()
+            .Select(member => member is ulong large ? unchecked((long)large) : Convert.ToInt64(member, CultureInfo.InvariantCulture))];
+        long[] values = [.. members.Prepend(0).Distinct().Take(MaxEnumValues)];
+        foreach (var flag in type.IsDefined(typeof(FlagsAttribute), inherit: false) ? members : [])
+            values = [.. values.Union(values.Select(value => value | flag)).Take(MaxEnumValues)];
+        return values.Select(value => Enum.ToObject(type, value));
+    }
+
     /// <summary>Lists the samples that read as other values. An enum's values are left out, so that a new member changes nothing.</summary>
     private IEnumerable<string> FindChanges(PathStep step) => IsComputed(step) ? FindInfluences(step).Append("computed") :
         from sample in SamplesOf(step.Type, 0).Index()
-        from value in step.Properties.Length == 0 ? [Try(() => Write(step, JsonSerializer.Deserialize(sample.Item, step.Type)))]
-            : step.Properties.Select(pair => Read(step, pair.Type, Member(step.Name!, sample.Item)))
+        from value in ReadBack(step, sample.Item)
         let encoded = Field.Encode(JsonElement.Parse(value ?? sample.Item))
         where encoded != Field.Encode(JsonElement.Parse(sample.Item))
         select $"{sample.Index} {(Plain(step.Type.Type).IsEnum ? null : encoded)}";

@@ -37,8 +37,23 @@ internal sealed class RecordSchemas
         return found;
     }
 
-    /// <summary>Returns the unique indexes that <c>AddIndexAsync</c> has made ready, with the ids that they had last.</summary>
-    public WantedIndex[] AddedTo(RecordStore store) => _added.TryGetValue((store.Client.Name, store.Keys.Prefix), out var added) ? added : [];
+    /// <summary>Updates and returns the unique indexes that <c>AddIndexAsync</c> has made ready.</summary>
+    public WantedIndex[] FollowAdded(RecordStore store, StoredIndexes stored)
+    {
+        var key = (store.Client.Name, store.Keys.Prefix);
+        if (!_added.TryGetValue(key, out var before))
+            return [];
+        var after = before;
+        for (var i = 0; i < before.Length; i++)
+        {
+            if (before[i].Follow(stored) is var next && !ReferenceEquals(next, before[i]))
+                after = [.. after.AsSpan(0, i), next, .. after.AsSpan(i + 1)];
+        }
+
+        if (after != before)
+            _added.TryUpdate(key, after, before);
+        return after;
+    }
 
     /// <summary>Remembers an added index, or forgets it for null.</summary>
     public void SetAdded(RecordStore store, string name, WantedIndex? index)

@@ -77,7 +77,9 @@ public sealed partial class RecordSet<T>
 
         async Task AddAsync(IndexDefinition wanted)
         {
-            var index = await new IndexBuilder(_store.Pin(), cancellationToken).AddAsync(wanted, options.Progress).ConfigureAwait(false);
+            var builder = new IndexBuilder(_store.Pin(), cancellationToken);
+            await builder.RemoveLeftoversAsync().ConfigureAwait(false);
+            var index = await builder.AddAsync(wanted, options.Progress).ConfigureAwait(false);
             if (index.Unique)
                 _store.Schemas.SetAdded(_store, name, new(wanted with { Id = index.Id }, _store.Shape!));
         }

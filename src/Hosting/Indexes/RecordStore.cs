@@ -100,6 +100,9 @@ internal sealed class RecordStore(TenantClient client, string prefix, bool share
             return new(entry, StoredIndexes.Read(Keys.Definitions, entry));
         if (_cache.Count >= MaxCachedSets)
             _cache.Clear();
-        return _cache[Keys.Prefix] = new KnownIndexes(entry, StoredIndexes.Read(Keys.Definitions, entry));
+        var stored = StoredIndexes.Read(Keys.Definitions, entry);
+        // A flush would erase the evidence of a drop before the next put.
+        Schemas.FollowAdded(this, stored);
+        return _cache[Keys.Prefix] = new KnownIndexes(entry, stored);
     }
 }

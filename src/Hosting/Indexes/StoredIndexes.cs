@@ -14,6 +14,10 @@ internal sealed record StoredIndexes(int Version, uint NextId, IndexDefinition[]
 
     private static readonly StoredIndexes None = new(FirstVersion, 1, []);
 
+    /// <summary>Names of the unique indexes that were not dropped, but removed because their build had filled the tenant; null for none.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string[]? Abandoned { get; init; }
+
     public static StoredIndexes Read(byte[] key, Entry? stored) =>
         stored is { } entry ? IndexJson.Read(key, entry, IndexJson.Default.StoredIndexes, IsValid) : None;
 
@@ -34,6 +38,19 @@ internal sealed record StoredIndexes(int Version, uint NextId, IndexDefinition[]
 
     public StoredIndexes With(IndexDefinition changed) =>
         this with { Indexes = Array.ConvertAll(Indexes, index => index.Id == changed.Id ? changed : index) };
+
+    public StoredIndexes Without(Func<IndexDefinition, bool> isRemoved) =>
+        Indexes.Any(isRemoved) ? this with { Indexes = [.. Indexes.Where(index => !isRemoved(index))] } : this;
+
+    public bool IsAbandoned(string name) => Array.IndexOf(Abandoned ?? [], name) >= 0;
+
+    public StoredIndexes WithAbandoned(string name, bool isAbandoned)
+    {
+        if (IsAbandoned(name) == isAbandoned)
+            return this;
+        string[] names = isAbandoned ? [.. Abandoned ?? [], name] : Array.FindAll(Abandoned!, other => other != name);
+        return this with { Abandoned = names.Length == 0 ? null : names };
+    }
 
     public byte[] ToBytes() => JsonSerializer.SerializeToUtf8Bytes(this with { Version = NeededVersion() }, IndexJson.Default.StoredIndexes);
 

@@ -10,11 +10,12 @@ internal sealed class TypedIndex
 
     private readonly RecordShape _shape;
     private readonly bool _ignoresCase;
+    private readonly IndexField[] _fields;
     private readonly (IndexField Field, PropertyProbe Property)[] _known;
 
     public TypedIndex(RecordShape shape, IndexDefinition index)
     {
-        (_shape, _ignoresCase) = (shape, index.IgnoreCase);
+        (_shape, _ignoresCase, _fields) = (shape, index.IgnoreCase, index.Fields);
         var all = Array.ConvertAll(index.Fields, field => (Field: field, Property: shape.FindProperty(field.Path)));
         _known = [.. all.Where(pair => pair.Property is not null).Select(pair => (pair.Field, pair.Property!))];
         Forms = Array.ConvertAll(all, pair => pair.Property?.FormOf(pair.Field) ?? Unknown);
@@ -42,6 +43,12 @@ internal sealed class TypedIndex
 
     /// <summary>A field whose kind does not fit the converter of its property; null if there is none.</summary>
     public IndexField? MisreadField { get; }
+
+    public IndexCheck CreateCheck(ulong since, CheckState state)
+    {
+        var safe = Array.ConvertAll(_fields, each => Array.ConvertAll(_shape.FindProperty(each.Path)?.SafeValues ?? [], value => each.Encode(value)));
+        return new(Forms, since, state) { SafeValues = safe.Any(values => values.Length > 0) ? safe : null };
+    }
 
     /// <summary>Returns a field that reads as another value than the index gives it. A record that cannot be read has none.</summary>
     public IndexField? FindMismatch(ReadOnlyMemory<byte> record) => PropertyProbe.Try(() =>

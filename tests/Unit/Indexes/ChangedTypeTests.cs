@@ -167,6 +167,54 @@ public class ChangedTypeTests
     }
 
     [Fact]
+    public async Task Entries_are_also_folded_again_if_the_first_check_has_failed()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        var next = Open<Third>(t.Tenant);
+        await DefineAsReleasedAsync(t.Tenant, "title", FieldKind.Text, ignoreCase: "false");
+        await Open<First>(t.Tenant).PutAsync("1", new("a"));
+        await next.PutAsync("2", new() { Title = "\u017F" });
+        await DefineAsReleasedAsync(t.Tenant, "title", FieldKind.Text);
+        await Assert.ThrowsAsync<IndexNotReadyException>(() => KeysAsync(next, "S"));
+        Assert.Equal(1, (await next.RewriteAsync(1, record => record)).Changed);
+        Assert.Equal("2", await KeysAsync(next, "S"));
+    }
+
+    [Fact]
+    public async Task An_import_ends_a_check_only_with_values_in_another_form()
+    {
+        await AssertImportAsync(Shade.Green, 1, Texts);
+        await AssertImportAsync<Shade?>(null, "green", Texts);
+        await AssertImportAsync(FileShare.Read | FileShare.Delete, "Delete, Read", Texts);
+        await AssertImportAsync<Shade[]>([Shade.Red, Shade.Green], new object[] { "Red", 1 }, Texts, "Value[]");
+        await AssertImportAsync((Shade)7, 1, Texts, isDeclared: true);
+
+        static async Task AssertImportAsync<T>(T right, object wrong, JsonSerializerOptions options, string path = "Value", bool isDeclared = false)
+        {
+            await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+            var set = Open<Box<T>>(t.RemoteTenant, options);
+            await set.AddIndexAsync("n", [path]);
+            using var declared = isDeclared ? t.Node.Tenants.DeclareRecords("p/", TypeOf<Box<T>>(options), _ => { }) : null;
+            var definitions = await t.Tenant.GetAsync("~indexes/p/");
+            await ImportAsync("1", right);
+            Assert.Equal(definitions?.Revision, (await t.Tenant.GetAsync("~indexes/p/"))?.Revision);
+            Assert.Equal("1", (await set.FindAsync("n", IndexRange.All))?.Key);
+            await ImportAsync("2", wrong);
+            await Assert.ThrowsAsync<IndexNotReadyException>(async () => await set.FindAsync("n", IndexRange.All));
+
+            async Task ImportAsync(string key, object? value)
+            {
+                var source = await t.Node.Tenants.CreateAsync("source" + key);
+                await source.PutAsync("p/" + key, JsonSerializer.Serialize(new Box<object?>(value), options));
+                using var file = new MemoryStream();
+                await t.Node.ExportAsync(file, new() { Tenant = "source" + key });
+                file.Position = 0;
+                await t.Node.ImportAsync(file, new() { Tenant = IndexedTenant.Name });
+            }
+        }
+    }
+
+    [Fact]
     public async Task A_number_in_hexadecimal_is_no_decimal_number()
     {
         await using var t = await IndexedTenant.StartAsync(hasIndexes: false);

@@ -69,7 +69,6 @@ public class IndexBuildTests
         await t.Remote.ListIndexesAsync();
         await t.Tenant.PutAsync("~indexes/p/", """{"version":1,"nextId":3,"indexes":[]}""");
         await t.Remote.PutAsync("twin", new Person("0@x"));
-        await t.People.AddIndexAsync("age", ["Age"]);
         Assert.False(await t.People.DropIndexAsync("email"));
         await t.AssertConsistentAsync(31);
     }
@@ -129,6 +128,59 @@ public class IndexBuildTests
         await Assert.ThrowsAsync<DuplicateValueException>(async () => await t.People.PutAsync("b", new Person("a")));
         await t.Remote.DropIndexAsync("email");
         Assert.True(await t.People.PutAsync("b", new Person("a")));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_flush_does_not_undo_the_drop_of_another_instance(bool isAddedAgain)
+    {
+        await using var t = await IndexedTenant.StartAsync();
+        await t.Remote.DropIndexAsync("email");
+        await t.People.FindAsync("age", 1);
+        if (isAddedAgain)
+            await t.Remote.AddIndexAsync("email", ["Email"], new() { Unique = true, IgnoreCase = true });
+        await t.People.FindAsync("age", 1);
+        await t.Tenant.DeleteRangeAsync(KeyRange.All);
+        await t.People.PutAsync("a", new Person("a"));
+        Assert.Equal(isAddedAgain ? 1 : 0, (await t.People.ListIndexesAsync()).Count);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task The_removal_of_a_build_that_fills_the_tenant_is_no_drop(bool isDropped)
+    {
+        await using var t = await IndexedTenant.StartAsync(records: 80);
+        await t.Remote.AddIndexAsync("email", ["Email"], new() { Unique = true, IgnoreCase = true });
+        await t.Tenant.DeleteRangeAsync(KeyRange.Prefix("~"));
+        await t.BeginEmailAsync();
+        await t.Node.Tenants.AlterAsync(IndexedTenant.Name, s => s with { MaxKeys = 120 });
+        foreach (var people in new[] { t.People, t.People, t.Remote })
+            await Assert.ThrowsAsync<IndexNotReadyException>(async () => await people.PutAsync("twin", new Person("79@x")));
+        await t.Node.Tenants.AlterAsync(IndexedTenant.Name, s => s with { MaxKeys = 0 });
+        if (isDropped)
+            Assert.False(await t.Remote.DropIndexAsync("email"));
+        await t.People.ListIndexesAsync();
+        var error = await Record.ExceptionAsync(async () => await t.People.PutAsync("twin", new Person("79@x")));
+        Assert.Equal(isDropped ? null : typeof(DuplicateValueException), error?.GetType());
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task The_next_start_deletes_the_entries_that_a_rebuild_has_left(bool isDeclared)
+    {
+        await using var t = await IndexedTenant.StartAsync(records: 3);
+        var old = new RecordKeys("p/").EntriesOf(2);
+        var entries = await t.Tenant.ScanAsync(old).ToListAsync();
+        await t.People.RebuildIndexAsync("age");
+        foreach (var (key, entry) in entries)
+            await t.Tenant.PutAsync(key, entry.Value);
+        Assert.Equal(3, await t.Tenant.CountAsync(old));
+        using var declared = isDeclared ? t.Node.Tenants.DeclareRecords("p/", PersonJson.Default.Person, set => set.Index("age", p => p.Age)) : null;
+        await (isDeclared ? Wait.UntilAsync(async () => await t.Tenant.CountAsync(old) == 0) : t.Remote.AddIndexAsync("age", ["Age"]));
+        await t.AssertConsistentAsync(3);
     }
 
     [Fact]
