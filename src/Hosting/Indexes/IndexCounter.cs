@@ -5,7 +5,7 @@ using RaftKv.Hosting.Transactions;
 namespace RaftKv.Hosting.Indexes;
 
 /// <summary>Counts the records in the ranges of an index, outside a transaction. An object serves one call.</summary>
-/// <remarks>Invariant: a count of up to <see cref="MaxOfOneMoment"/> entries shows one moment (<c>IndexLoadTests</c>).</remarks>
+/// <remarks>Invariant: a count of up to <see cref="MaxOfOneMoment"/> lasting entries shows one moment (<c>IndexLoadTests</c>).</remarks>
 internal sealed class IndexCounter(RecordStore store, IndexQuery query, ReadOptions options, CancellationToken token)
 {
     /// <summary>A transaction can read so many entries, and those that are added meanwhile.</summary>
@@ -72,18 +72,25 @@ internal sealed class IndexCounter(RecordStore store, IndexQuery query, ReadOpti
         var pages = await CountEntriesAsync(ranges).ConfigureAwait(false);
         var entries = pages.Sum(static page => page.Count);
         var needsOneMoment = entries <= MaxOfOneMoment && options.Consistency != ReadConsistency.Stale;
+        var isLasting = pages.TrueForAll(static page => page.IsLasting);
         // Equal answers have equal revisions, so no group has applied an entry between them.
-        if (!ranges.MayRepeat && pages.TrueForAll(static page => page.IsLasting)
+        if (!ranges.MayRepeat && isLasting
             && (pages.Count <= 1 || !needsOneMoment || pages.SequenceEqual(await CountEntriesAsync(ranges).ConfigureAwait(false))))
             return entries;
+        var time = isLasting ? Left : ((Left ?? _client.Timeout) / 2) + TimeSpan.FromTicks(1);
         try
         {
             if (needsOneMoment)
-                return await ReadAtOneMomentAsync(tx => new TransactionIndexReader(store, query, tx).CountAsync().AsTask()).ConfigureAwait(false);
+                return await ReadAtOneMomentAsync(tx => new TransactionIndexReader(store, query, tx).CountAsync().AsTask(), time)
+                    .ConfigureAwait(false);
         }
         catch (LimitExceededException)
         {
             // The entries or their records are too long for one transaction.
+        }
+        catch (RaftKvException e) when (!isLasting && e.IsOutage())
+        {
+            // No reservation stops expiries, and they must not fail a count. The scan gets the other half of the timeout.
         }
 
         return await CountOwnersAsync(ranges).ConfigureAwait(false);
@@ -132,6 +139,6 @@ internal sealed class IndexCounter(RecordStore store, IndexQuery query, ReadOpti
         }
     }
 
-    private Task<T> ReadAtOneMomentAsync<T>(Func<TenantTransaction, Task<T>> read) =>
-        _client.ReadAtOneMomentAsync(read, new RequestOptions { Timeout = Left }, _token);
+    private Task<T> ReadAtOneMomentAsync<T>(Func<TenantTransaction, Task<T>> read, TimeSpan? time = null) =>
+        _client.ReadAtOneMomentAsync(read, new RequestOptions { Timeout = time ?? Left }, _token);
 }
