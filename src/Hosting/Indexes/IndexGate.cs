@@ -124,7 +124,9 @@ internal static class IndexGate
             if (await job.Ended.ConfigureAwait(false) is { } failure && goesOn?.Invoke(failure) != true
                 && (failure is UnavailableException { Cause: UnavailableCause.Maintenance or UnavailableCause.Stopping }
                     || Obstacles.Of(failure) is Obstacle.None or Obstacle.Full or Obstacle.Mismatch or Obstacle.Denied))
-                throw Explain(failure);
+                throw failure is UnavailableException { Cause: UnavailableCause.Stopping }
+                    ? new UnavailableException(UnavailableCause.Stopping, "This instance is stopping. Nothing was changed.")
+                    : Explain(failure);
         }
 
         IndexNotReadyException Explain(Exception failure) =>
