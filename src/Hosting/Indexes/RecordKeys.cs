@@ -31,7 +31,7 @@ internal readonly record struct EntryKey(IndexDefinition Index, byte[] Key, bool
 /// <summary>The keys of a record set, and the values of its entries. See docs/inside/indexes.md.</summary>
 internal sealed class RecordKeys
 {
-    public const string DefinitionsRoot = "~indexes/";
+    public const string DefinitionsRoot = LibraryKeys.IndexDefinitions;
 
     private const int HashBytes = sizeof(ulong);
 

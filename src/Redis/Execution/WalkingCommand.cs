@@ -128,7 +128,8 @@ internal abstract class WalkingCommand : SteppedCommand
         return _walk is null ? PrepareStep(operation) : OnVisited(session, operation, result);
     }
 
-    private bool PrepareStep(RespOperation operation)
+    /// <summary>Prepares a step at the present position of the walk. Returns false, because the reply is not written.</summary>
+    protected bool PrepareStep(RespOperation operation)
     {
         operation.Command.Clear();
         Encode(operation.Command);

@@ -38,12 +38,12 @@ public sealed class RespRoutingTests
     public void A_request_without_a_key_goes_to_the_tenant_s_partitions(string command) =>
         Assert.Equal(command == "SCAN 0" ? [KeyRouter.Default] : [KeyRouter.Default, KeyRouter.Default], GroupsOf(command));
 
-    /// <summary>The command checks all partitions before it empties or lists the first one.</summary>
+    /// <summary>The command checks all partitions before it empties or lists the first one. FLUSHDB then looks for new indexes.</summary>
     [Theory]
-    [InlineData("FLUSHDB")]
-    [InlineData("KEYS *")]
-    public void FLUSHDB_and_KEYS_visit_all_partitions_twice(string command) =>
-        Assert.Equal([KeyRouter.Default, KeyRouter.Default, KeyRouter.Default, KeyRouter.Default], GroupsOf(command));
+    [InlineData("FLUSHDB", 3)]
+    [InlineData("KEYS *", 2)]
+    public void FLUSHDB_and_KEYS_visit_both_partitions_several_times(string command, int walks) =>
+        Assert.Equal(Enumerable.Repeat(KeyRouter.Default, 2 * walks), GroupsOf(command));
 
     [Fact]
     public void An_empty_key_is_valid() => Assert.Equal([KeyRouter.Empty], GroupsOf("GET "));

@@ -69,6 +69,31 @@ public sealed class RespSplitTests
             Assert.Matches(@" \*1 \*3 lease :\d+ :600000 # Keyspace db0:keys=61,\S+ :61 \+OK \*0$", replies);
         });
 
+    /// <summary>Steps 1 to 4 check and empty the two partitions.</summary>
+    [Theory]
+    [InlineData(0)]
+    [InlineData(6)]
+    [InlineData(7)]
+    [InlineData(8)]
+    public async Task A_flush_ends_the_indexes_that_have_appeared_meanwhile(int splitStep)
+    {
+        using var tenant = await SplittingTenant.CreateAsync(partitions: 2);
+        var (client, builder, step) = (await tenant.ConnectAsync(), await tenant.ConnectAsync(), 0);
+        await RunAsync(client, Fill);
+        tenant.BeforeStep = OnStep;
+        Assert.Equal("+OK *1 record", await RunAsync(client, "FLUSHDB / KEYS *"));
+
+        void OnStep()
+        {
+            tenant.BeforeStep = null;
+            if (++step == 5)
+                builder.Send($"MSET record v {string.Join(' ', Keys.Select(key => $"~indexes/{key} v"))}\r\n");
+            else if (step == splitStep)
+                tenant.Split();
+            tenant.BeforeStep = OnStep;
+        }
+    }
+
     [Theory]
     [InlineData("DEL @a {@b}/x")]
     [InlineData("MULTI / DEL @a {@b}/x / EXEC")]
