@@ -2,6 +2,7 @@ using System.CommandLine;
 using RaftKv.Tests.Jepsenish.Loads;
 using RaftKv.Tests.Jepsenish.Simulation;
 using RaftKv.Tests.Jepsenish.Simulation.Disasters;
+using RaftKv.Tests.Jepsenish.Simulation.Records;
 using RaftKv.Tests.Jepsenish.Simulation.Whole;
 using RaftKv.Tests.Jepsenish.Tenants;
 using RaftKv.Tests.Jepsenish.Upgrades;
@@ -22,6 +23,7 @@ internal static class Commands
             SimCommand.Create(), RealCommand.Create(), MutantsCommand.Mutants(), MutantsCommand.Core(), MutantsCommand.Store(),
             ReleaseCommand.Create(), RefuseCommand.Create(), TenantsCommand.Create(), LoadsCommand.Create(), WholeCommand.Create(),
             WholeCommand.Create("disasters", "Searches for a sequence of disasters and procedures that ends badly.", seed => new DisasterRun(seed)),
+            WholeCommand.Create("records", "Searches the life of a service for a wrong answer or an endless call.", seed => new RecordsRun(seed)),
         };
         var parsed = root.Parse(arguments);
         if (parsed.Errors.Count == 0)

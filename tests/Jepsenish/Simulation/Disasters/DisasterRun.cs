@@ -1,7 +1,6 @@
 using RaftKv.Engine.State.Partitions;
 using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Whole;
-using Xunit;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Disasters;
 
@@ -43,13 +42,7 @@ internal sealed class DisasterRun : IWholeRun
     /// <summary>The steps that have begun.</summary>
     public List<Step> Steps { get; } = [];
 
-    public async Task RunAsync()
-    {
-        var failure = await Record.ExceptionAsync(() => _simulator.RunAsync(TakeStepsAsync));
-        List<string> problems = [.. _findings.Lines, .. failure is null ? Trace.Defects : [$"{failure}"]];
-        if (problems.Count > 0)
-            throw new SimulationViolationException($"steps: {string.Join(", ", Steps)}\n{string.Join('\n', problems)}");
-    }
+    public Task RunAsync() => _findings.JudgeAsync(_simulator.RunAsync(TakeStepsAsync));
 
     private async Task TakeStepsAsync()
     {
@@ -68,7 +61,7 @@ internal sealed class DisasterRun : IWholeRun
         while (_procedures.FindPrerequisite(step) is { } earlier)
             await TakeAsync(earlier, callers);
         Steps.Add(step);
-        _findings.Begin(step);
+        _findings.Begin($"{step}");
         await callers.RunDuringAsync(CarryOutAsync());
         await CheckAsync(callers);
 
