@@ -28,7 +28,7 @@ internal readonly ref struct RequestFrame
     /// <summary>Maximum length of the payload.</summary>
     public const int MaxBytes = FixedBytes + MaxTenantBytes + CommandLimits.CommandCeiling;
 
-    private const int FixedBytes = 19, DatesFlag = 1, FollowUpFlag = 2;
+    private const int FixedBytes = 19, DatesFlag = 1, FollowUpFlag = 2, DebtFlag = 4;
 
     public ulong Id { get; init; }
 
@@ -38,6 +38,9 @@ internal readonly ref struct RequestFrame
 
     /// <inheritdoc cref="Requests.IQuotaUse.IsFollowUp"/>
     public bool IsFollowUp { get; init; }
+
+    /// <summary>True if the quota counts an administrator's follow-up. Nodes before 0.6 ignore the flag.</summary>
+    public bool IsDebt { get; init; }
 
     public uint TimeoutMilliseconds { get; init; }
 
@@ -62,6 +65,7 @@ internal readonly ref struct RequestFrame
             Type = (RequestType)type,
             HasDates = (flags & DatesFlag) != 0,
             IsFollowUp = (flags & FollowUpFlag) != 0,
+            IsDebt = (flags & DebtFlag) != 0,
             TimeoutMilliseconds = timeout,
             Group = group,
             Tenant = tenant,
@@ -74,7 +78,7 @@ internal readonly ref struct RequestFrame
         Span<byte> head = stackalloc byte[FixedBytes + MaxTenantBytes];
         BinaryPrimitives.WriteUInt64LittleEndian(head, Id);
         head[8] = (byte)Type;
-        head[9] = (byte)((HasDates ? DatesFlag : 0) | (IsFollowUp ? FollowUpFlag : 0));
+        head[9] = (byte)((HasDates ? DatesFlag : 0) | (IsFollowUp ? FollowUpFlag : 0) | (IsDebt ? DebtFlag : 0));
         BinaryPrimitives.WriteUInt32LittleEndian(head[10..], TimeoutMilliseconds);
         BinaryPrimitives.WriteUInt32LittleEndian(head[14..], Group);
         head[18] = (byte)Tenant.Length;

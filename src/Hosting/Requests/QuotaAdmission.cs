@@ -9,7 +9,7 @@ namespace RaftKv.Hosting.Requests;
 internal sealed class QuotaAdmission(long waitsUntil)
 {
     /// <summary>Nanoseconds of debt at which even an admitted call is refused, so that an endless loop does not lock its tenant out.</summary>
-    private const long MaxDebt = 30_000_000_000;
+    public const long MaxDebt = 30_000_000_000;
 
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(25);
     private static readonly AsyncLocal<QuotaAdmission?> s_overdue = new();
@@ -19,6 +19,12 @@ internal sealed class QuotaAdmission(long waitsUntil)
 
     /// <summary>The admission of the requests within <see cref="OverdrawAsync"/>; otherwise null.</summary>
     public static QuotaAdmission? Overdue => s_overdue.Value is { _hasEnded: false } overdue ? overdue : null;
+
+    /// <summary>True if the quota has accepted a request of the call.</summary>
+    public bool IsAdmitted => _isAdmitted;
+
+    /// <summary>False for an overdue page. A client without data cannot see its debt, so a long scan would pile it up to the limit.</summary>
+    public bool IsOfTransaction => waitsUntil != long.MinValue;
 
     /// <summary>Sends requests that have waited long enough, as debt.</summary>
     public static async ValueTask<T> OverdrawAsync<T>(Func<ValueTask<T>> send)
@@ -59,7 +65,7 @@ internal sealed class QuotaAdmission(long waitsUntil)
     {
         var isRefused = operation.IsRefusedAs(Consensus.Groups.RefusalKind.Quota);
         _isAdmitted |= !isRefused;
-        if (!isRefused || !_isAdmitted || operation.IsFollowUp)
+        if (!isRefused || !_isAdmitted || operation.IsFollowUp || operation.Client.Executor.Now >= operation.Deadline)
             return null;
         var (pause, left) = (Pause + ClientClock.Jitter(Pause), TimeToWait(operation));
         operation.IsFollowUp = left <= pause;

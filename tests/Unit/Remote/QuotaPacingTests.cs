@@ -144,6 +144,45 @@ public sealed class QuotaPacingTests : IAsyncLifetime
     }
 
     [Theory]
+    [InlineData("node", 4)]
+    [InlineData("administrator", 1)]
+    [InlineData("administrator", 4)]
+    public async Task The_debt_of_a_transaction_is_counted_and_has_a_limit(string way, int partitions)
+    {
+        var (tenant, limiter) = (await CreateAsync(way, partitions), await LimitAsync(100));
+        await RunAsync(debt: 1_000);
+        // The added debt, the reads and the writes take 10 s, 5 s and 5 s.
+        Assert.InRange(limiter.Debt / 1e9, 16, 25);
+        await Wait.UntilAsync(() => limiter.IsFull);
+        await Assert.ThrowsAsync<QuotaExceededException>(() => RunAsync(debt: 4_000));
+
+        Task RunAsync(int debt) => tenant.TransactAsync(async tx =>
+        {
+            await tx.GetAsync("a");
+            limiter.CountOperations(debt);
+            await tx.GetAsync("b");
+            await tx.GetManyAsync(Enumerable.Range(0, 500).Select(i => $"r{i}"));
+            for (var i = 0; i < 500; i++)
+                tx.Put($"w{i}", "");
+        }, new() { Timeout = TimeSpan.FromSeconds(2) });
+    }
+
+    [Fact]
+    public async Task A_read_of_several_groups_does_not_use_up_the_quota_for_which_it_waits()
+    {
+        var (tenant, limiter) = (await CreateAsync("tenant", partitions: 4), await LimitAsync(100));
+        var began = Ambient.Time.GetTimestamp();
+        await tenant.TransactAsync(async tx =>
+        {
+            await tx.GetAsync("a");
+            limiter.CountOperations(200);
+            await tx.GetManyAsync(Enumerable.Range(0, 200).Select(i => $"r{i}"));
+            tx.Put("a", "");
+        }, new() { Timeout = TimeSpan.FromSeconds(60) });
+        Assert.InRange(Ambient.Time.GetElapsedTime(began).TotalSeconds, 1, 15);
+    }
+
+    [Theory]
     [MemberData(nameof(Ways))]
     public async Task A_later_page_ends_although_other_callers_keep_the_quota_empty(string way)
     {

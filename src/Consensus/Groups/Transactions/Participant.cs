@@ -56,6 +56,12 @@ internal sealed class Participant(uint group, IReadOnlyList<TransactionPart> par
     /// <summary>True for each read of a read-only transaction but the first.</summary>
     public bool IsLaterRead { get; set; }
 
+    /// <summary>
+    /// False for one read of each group, which pays for its keys. For all groups but the first, that is the read of the second pass: until then, the
+    /// quota can refuse the transaction.
+    /// </summary>
+    public bool IsFreeRead { get; set; }
+
     /// <summary>Explains an outcome that is neither accepted nor rejected.</summary>
     public Refusal UnknownReason =>
         Refusal ?? new(RefusalKind.NoLeader, $"group {group} was asked more than once and has forgotten its earlier answer");

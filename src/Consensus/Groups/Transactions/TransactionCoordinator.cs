@@ -337,6 +337,7 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
             participant.TryAddResultBytes = TryAddResultBytes;
             participant.AsksFirst = caller.NeedsResultLength && _passes == 1;
             participant.IsLaterRead = _passes > 1 || participant != _participants[0];
+            participant.IsFreeRead = _passes != (participant == _participants[0] ? 1 : 2);
             _hasEstimates |= participant.AsksFirst;
             ReadTransactionCommand.Encode(participant.Command, participant.ReadAt.Index, participant.ReadAt.Time, participant.Batches);
         }

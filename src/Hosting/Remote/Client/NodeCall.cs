@@ -16,6 +16,9 @@ internal sealed class NodeCall(RequestType type, ClientClock clock) : Operation,
     /// <inheritdoc cref="IQuotaUse.IsFollowUp"/>
     public bool IsFollowUp { get; init; }
 
+    /// <inheritdoc cref="RequestFrame.IsDebt"/>
+    public bool IsDebt { get; init; }
+
     public Task Ended => _ended.Task;
 
     public void Execute() => _ended.SetResult();

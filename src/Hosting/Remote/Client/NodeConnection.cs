@@ -68,6 +68,7 @@ internal sealed class NodeConnection(NodeConnections all, IFrameChannel channel,
             Type = (operation as NodeCall)?.Type ?? (RequestType)operation.Kind,
             HasDates = operation.HasDates && !request.IsProbed,
             IsFollowUp = IsFollowUp(operation) || request.Queue?.Kind == TrafficKind.Renewal,
+            IsDebt = IsFollowUp(operation) && IsDebt(operation),
             TimeoutMilliseconds = uint.CreateSaturating(((operation.Deadline - now) / 1_000_000) + 1),
             Group = operation.Group,
             Tenant = request.Tenant,
@@ -179,8 +180,17 @@ internal sealed class NodeConnection(NodeConnections all, IFrameChannel channel,
 
     private static bool IsFollowUp(Operation operation) => operation switch
     {
-        Participant { Caller: Requests.IQuotaUse { Admission: not null } caller } part => caller.IsFollowUp || part.IsLaterRead,
+        // If the first group's read were refused, the reads of the other groups would empty the quota again before each repetition.
+        Participant { Caller: Requests.IQuotaUse { Admission: { } admission } caller } part =>
+            caller.IsFollowUp || part.IsLaterRead || (part.Kind == OperationKind.Read && admission.IsAdmitted),
         NodeCall call => call.IsFollowUp,
         _ => operation is Requests.IQuotaUse { IsFollowUp: true },
+    };
+
+    private static bool IsDebt(Operation operation) => operation switch
+    {
+        Participant part => part is { IsFreeRead: false, Caller: Requests.IQuotaUse { Admission.IsOfTransaction: true } },
+        NodeCall call => call.IsDebt,
+        _ => operation is Requests.IQuotaUse { Admission.IsOfTransaction: true },
     };
 }

@@ -27,6 +27,7 @@ internal sealed class RemoteTransaction(RemoteExecutor executor, NodeTransaction
             Deadline = caller.Deadline,
             HasDates = caller.HasDates,
             IsFollowUp = caller is IQuotaUse { Admission: not null, IsFollowUp: true },
+            IsDebt = caller is IQuotaUse { Admission.IsOfTransaction: true },
         };
         var attempt = AttemptAsync(call);
         await ((Task)attempt).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -62,6 +62,9 @@ internal sealed class PortOperation : Operation, IRemoteCaller, IThreadPoolWorkI
     /// <summary>See <see cref="RequestFrame.IsFollowUp"/>. The node cannot check this.</summary>
     public bool IsClaimedFollowUp { get; private set; }
 
+    /// <inheritdoc cref="RequestFrame.IsDebt"/>
+    public bool IsDebt { get; private set; }
+
     /// <summary>True if the quota counts the request at its end, because a take that finds no message is a follow-up.</summary>
     public bool IsCountedTake { get; set; }
 
@@ -117,6 +120,7 @@ internal sealed class PortOperation : Operation, IRemoteCaller, IThreadPoolWorkI
         operation.Kind = request.Type == RequestType.Transaction ? OperationKind.Write : (OperationKind)request.Type;
         operation.HasDates = request.HasDates;
         operation.IsClaimedFollowUp = request.IsFollowUp;
+        operation.IsDebt = request.IsDebt;
         operation.Deadline = port.Runtime.Now + Math.Min(timeout, LongestStay);
         operation.Route = new PartitionRoute(request.Group, CommandEnvelope.Partition(request.Command));
         operation.Attempts = 0;

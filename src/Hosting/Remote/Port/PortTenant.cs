@@ -124,7 +124,8 @@ internal sealed class PortTenant(PortRequests requests, string name) : IThreadPo
     }
 
     /// <summary>The node believes only an administrator, who could also lift the quota. The follow-ups of others wait for the quota.</summary>
-    private bool IsExempt(PortOperation operation) => operation.IsClaimedFollowUp && requests.Grant.IsAdministrator;
+    private bool IsExempt(PortOperation operation) =>
+        operation.IsClaimedFollowUp && requests.Grant.IsAdministrator && (!operation.IsDebt || Limiter.Debt <= QuotaAdmission.MaxDebt);
 
     private bool TryAdmit(PortOperation operation, in CommandReview review)
     {
@@ -140,8 +141,9 @@ internal sealed class PortTenant(PortRequests requests, string name) : IThreadPo
             operation.Audited = Port.Audit?.Begin(requests.Grant.Name, requests.Connection.Address, action, $"{detail} of tenant {Limiter.Name}");
         }
 
-        operation.IsCountedTake = !IsExempt(operation) && QueueExchangeCommand.IsTake(operation.Command.Span);
-        operation.CountIn(Limiter, IsExempt(operation) || operation.IsCountedTake ? 0 : review.Operations);
+        var isFree = IsExempt(operation) && !operation.IsDebt;
+        operation.IsCountedTake = !isFree && QueueExchangeCommand.IsTake(operation.Command.Span);
+        operation.CountIn(Limiter, isFree || operation.IsCountedTake ? 0 : review.Operations);
         return true;
     }
 
