@@ -20,7 +20,15 @@ internal sealed class PeerRefusals
     public Func<bool> HasServed { get; set; } = static () => false;
 
     /// <summary>Returns the reason of a node that is no member, and knows this node with another directory; null if there is no new one.</summary>
-    public string? TakeStrangersClaim() => Interlocked.Exchange(ref _strangersClaim, null);
+    public string? TakeStrangersClaim()
+    {
+        lock (_refusingPeers)
+        {
+            var claim = _strangersClaim;
+            _strangersClaim = null;
+            return claim;
+        }
+    }
 
     /// <summary>Notes that a peer has accepted this node's connection.</summary>
     public void OnConnected(ulong peer)
@@ -42,7 +50,11 @@ internal sealed class PeerRefusals
         if (members.Find(peer) is null)
         {
             if (code == RefusalCode.Incarnation)
-                _strangersClaim = reason;
+            {
+                lock (_refusingPeers)
+                    _strangersClaim = reason;
+            }
+
             return false;
         }
 
