@@ -61,8 +61,9 @@ internal sealed class DirectIndexReader(RecordStore store, IndexQuery query)
             {
                 var waits = rounds++ == 0 && _hasRead;
                 _hasRead = true;
-                part = await (waits ? ReadLaterAsync(parts, next, options.Timeout, cancellationToken)
-                    : parts.ReadAsync(next, expected, cancellationToken)).ConfigureAwait(false);
+                part = waits
+                    ? await ReadLaterAsync(parts, next, options.Timeout, cancellationToken).ConfigureAwait(false)
+                    : await parts.ReadAsync(next, expected, cancellationToken).ConfigureAwait(false);
                 if (waits && options.Timeout is null)
                     began = _client.Clock.GetTimestamp();
             }
