@@ -125,7 +125,8 @@ internal static class IndexChecks
         {
             if (view.FindMismatch(record.Value) is { } field)
                 return $"would miss records such as '{PrintableText.OfKey(key.Span)}', whose '{field}' the type {store.Shape.Type.Type.Name} reads "
-                    + "as another value than is stored: call RewriteAsync, or RebuildIndexAsync if the property has a new default";
+                    + "as another value than is stored: call RewriteAsync, or RebuildIndexAsync if the property has a new default. "
+                    + "A set with a declared rewrite recovers by itself, once no old instance or import writes that form";
             // Version 0.5 has folded the case of letters by the tables of its runtime.
             needsRepair = needsRepair || (repairsCase && HasOtherThanAscii(index, record.Value));
         }

@@ -10,9 +10,9 @@ namespace RaftKv.Hosting.Indexes;
 internal sealed record StoredIndexes(int Version, uint NextId, IndexDefinition[] Indexes)
 {
     // Only definitions with a list get the second version, because RaftKv 0.5 refuses it.
-    private const int FirstVersion = 1, ListVersion = 2;
+    private const int CurrentVersion = 1, ListVersion = 2;
 
-    private static readonly StoredIndexes None = new(FirstVersion, 1, []);
+    private static readonly StoredIndexes None = new(CurrentVersion, 1, []);
 
     /// <summary>Names of the unique indexes that were not dropped, but removed because their build had filled the tenant; null for none.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
@@ -60,7 +60,7 @@ internal sealed record StoredIndexes(int Version, uint NextId, IndexDefinition[]
         && (index.Checks ?? []).All(check => check?.Forms.Length == index.Fields.Length && check.Forms.All(form => form is not null)))
         && stored.Version == stored.NeededVersion();
 
-    private int NeededVersion() => Indexes.Any(index => index.Fields?.Any(field => field is { IsList: true }) == true) ? ListVersion : FirstVersion;
+    private int NeededVersion() => Indexes.Any(index => index.Fields?.Any(field => field is { IsList: true }) == true) ? ListVersion : CurrentVersion;
 }
 
 /// <summary>The position of a build. Persisted as JSON, apart from the definitions, so that a step repeats no write.</summary>
