@@ -189,7 +189,8 @@ public sealed class BackgroundServiceTests : IAsyncLifetime
         private Task ShipAsync(QueueMessage<string> order, CancellationToken stop) => test._shop.TransactAsync(async tx =>
         {
             test._attempts.Enqueue(order.Attempt);
-            await test._shop.Hash("labels").In(tx).PutAsync(order.Id, order.Value, default, stop);
+            // A full tenant accepts a label that is shorter than its completed message.
+            await test._shop.Hash("labels").In(tx).PutAsync(order.Id, order.Value.PadRight(500), default, stop);
             order.Complete(tx);
         }, cancellationToken: stop);
     }

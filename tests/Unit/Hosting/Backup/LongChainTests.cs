@@ -145,7 +145,7 @@ public sealed class LongChainTests
         using var node = BuiltProgram.Start(
             $"exec \"$0\" serve --id n1 --data {home} --cluster n1=127.0.0.1:{FreePorts.Take()} --resp 127.0.0.1:0 --http 127.0.0.1:0 "
                 + $"--restore-from {DistantBucket.Url}",
-            [.. bucket.Variables, ("DOTNET_GCHeapHardLimit", $"{192 << 20:x}")]);
+            [.. bucket.Variables, ("TZ", "UTC"), ("DOTNET_GCHeapHardLimit", $"{192 << 20:x}")]);
         try
         {
             using var late = new CancellationTokenSource(3 * Wait.Patience);
