@@ -7,7 +7,6 @@ using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Commands.Strings;
-using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 using RaftKv.Tests.Unit.State;
@@ -246,28 +245,6 @@ public sealed class LongCommandTests : IDisposable
         _shard.Shard.Remove(Replica, "moved");
         RunUntil(() => !Commands.IsAnyRunning);
         Assert.Equal(keys, KeysOf(Replica));
-    }
-
-    [Theory]
-    [InlineData(BeginImportCommand.Backup, false, false)]
-    [InlineData(BeginImportCommand.Backup, true, true)]
-    [InlineData(2U, false, true)]
-    public void A_part_of_a_restore_runs_in_slices_only_beside_another_tenant(uint from, bool hasNeighbour, bool hasSlices)
-    {
-        using var records = new PooledBuffer();
-        for (var i = 0; i < ImportCommand.PartKeys; i++)
-            TransferredRecords.Write(records, BitConverter.GetBytes(i), new RecordHeader(1, 0), new byte[240]);
-        Await(Ask(1, OtherTenant, into => BeginImportCommand.Encode(into, from, number: 1, order: 1, time: 0)));
-        _shard.Run(200);
-        if (hasNeighbour)
-            Await(_shard.Write("k", "v"));
-
-        var part = Ask(1, OtherTenant, into => ImportCommand.Encode(into, from, number: 1, part: 1, records.Span));
-        RunUntil(() => Replica.IsBusy || part.CompletedAt >= 0);
-
-        Assert.Equal(hasSlices, Replica.IsBusy);
-        Await(part);
-        Assert.Equal(ImportCommand.PartKeys, Replica.Machine.State.Count(new Space(OtherTenant, Keyspace.User)));
     }
 
     [Fact]

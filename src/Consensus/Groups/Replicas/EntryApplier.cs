@@ -52,9 +52,6 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     /// <summary>Number of entries without a custom command after which a series ends.</summary>
     private const int LongestGap = 16;
 
-    /// <summary>Number of slices whose work suffices for a part of a restore without long values.</summary>
-    private const int RestoreSlices = 20;
-
     private readonly KeyValuePair<string, object?> _groupTag = NodeInstruments.TagOf(replica.Group);
     private readonly LogRetention _retention =
         new(context.Configuration.RetainedLogBytes, replica.Machine.Applied.Index, context.Configuration.MinRetainedLogBytes);
@@ -67,7 +64,6 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     private int _prefetched;
     private bool _isAllFetched;
     private long _touched;
-    private bool _hasRunLong;
     private long _beganAt;
 
     /// <summary>The entry at which the turn's budget was used up, the group had to wait, or slices began; 0 if none.</summary>
@@ -122,7 +118,6 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         _prefetched = 0;
         _isAllFetched = effects.Committed.Count < 2;
         _touched = 0;
-        _hasRunLong = false;
         _beganAt = effects.Committed.Count > EntriesBetweenLooks ? context.Readers.Clock.Now : 0;
         if (effects.Committed.Count > 0)
             replica.Backlog.BeginBatch();
@@ -215,8 +210,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
             }
 
             entry = effects.Committed[_next];
-            if (((_hasRunLong || _touched > GuaranteedBytes) && context.Budget.HasAppliedEnough)
-                || (_next > 0 && _next % EntriesBetweenLooks == 0 && IsLate()))
+            if ((_touched > GuaranteedBytes && context.Budget.HasAppliedEnough) || (_next > 0 && _next % EntriesBetweenLooks == 0 && IsLate()))
             {
                 _stoppedAt = entry.Index;
                 break;
@@ -413,14 +407,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
                 context.Checkpoints.Request();
                 break;
             case EntryKind.Command:
-                var work = context.Configuration.SliceWork;
-                if (RunsInOnePiece(entry.Payload.Span))
-                {
-                    work = (int)Math.Min((long)work * RestoreSlices, int.MaxValue);
-                    _hasRunLong = true;
-                }
-
-                return Machine.TryApply(position, entry.Timestamp, entry.Payload.Span, result, work);
+                return Machine.TryApply(position, entry.Timestamp, entry.Payload.Span, result, context.Configuration.SliceWork);
             case EntryKind.Configuration:
                 // The state contains the configuration of its position, so that snapshots and restarts know it.
                 GroupConfigurationRecord.Write(Machine.State, entry.Index, entry.Payload.Span);
@@ -433,11 +420,6 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
 
         return true;
     }
-
-    /// <summary>A part of a restore saves the changes of threads while no other tenant would wait for it.</summary>
-    private bool RunsInOnePiece(ReadOnlySpan<byte> command) =>
-        command.Length > CommandEnvelope.Size && CommandEnvelope.Kind(command) == CommandKind.Import && ImportCommand.IsFromBackup(command)
-        && !context.Queue.HasNeighbour(replica.Group, CommandEnvelope.Partition(command));
 
     /// <summary>
     /// The store lacks the state before the first entry of the log. The replica takes part in its group, and serves

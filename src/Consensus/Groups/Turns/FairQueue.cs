@@ -243,9 +243,6 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
             || Debts.TryBegin(flow, WaitKind.SlicedReads, configuration.LongCommandTime);
     }
 
-    /// <summary>True if a tenant other than that of a partition is active.</summary>
-    public bool HasNeighbour(uint group, uint partition) => _active.HasOtherThan(Find(group, partition).Share);
-
     /// <summary>A caller's thread has read a key of a partition without the shard.</summary>
     public void OnLocalRead(uint group, uint partition) => _active.Add(Find(group, partition));
 

@@ -83,7 +83,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         var renewal = new RestoreRenewal(_parts.Records, restore, reporter, _clock, cancellationToken);
         await using var renewing = renewal.ConfigureAwait(false);
         using var buffers = new ImportBuffers(Memory);
-        var requests = new ImportRequests(executor, timeout, Patience, reporter, buffers.WindowBytes) { SharesTime = options.SharesTime };
+        var requests = new ImportRequests(executor, timeout, Patience, reporter) { SharesTime = options.SharesTime };
         var (loads, isCommitting, leftOut) = (new List<TenantLoad>(), false, (IReadOnlyList<string>)[]);
         var revisions = new RestoreRevisions(tenants, restore);
         var isCommitted = default(bool?);

@@ -10,7 +10,7 @@ namespace RaftKv.Hosting.Backup;
 internal sealed class ImportBuffers : IDisposable
 {
     private const long MinBytes = 8 << 20, MaxBytes = 64 << 20;
-    private const int MinPartBytes = 1 << 10, MaxPartBytes = 512 << 10, MaxWindowBytes = 4 << 20;
+    private const int MinPartBytes = 1 << 10, MaxPartBytes = 512 << 10;
 
     private readonly MemoryBudget? _budget;
     private readonly long _bytes;
@@ -22,9 +22,6 @@ internal sealed class ImportBuffers : IDisposable
         _bytes = budget is null ? MaxBytes : Math.Clamp(budget.Limit / 16, MinBytes, MaxBytes);
         budget?.Add(MemoryPart.Backups, _bytes);
     }
-
-    /// <summary>Bytes of records under way at which the next part waits. Each is in memory as a part and as a command.</summary>
-    public int WindowBytes => (int)Math.Min(_bytes / 4, MaxWindowBytes);
 
     /// <summary>
     /// Returns the bytes at which a partition of a tenant sends its records. Half of the memory is for the parts under way, and a buffer can be

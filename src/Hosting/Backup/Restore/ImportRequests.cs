@@ -12,15 +12,14 @@ namespace RaftKv.Hosting.Backup;
 /// <param name="timeout">Time of one attempt.</param>
 /// <param name="patience">Time for which a group may be without a leader before the restore fails.</param>
 /// <param name="reporter">Learns why a command is repeated.</param>
-/// <param name="windowBytes">Bytes of the parts under way at which the next one waits.</param>
-internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeout, TimeSpan patience, RestoreReporter reporter, int windowBytes)
+internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeout, TimeSpan patience, RestoreReporter reporter)
 {
     /// <summary>Follows a sentence that ends with a feature level.</summary>
     public const string HowLevelRises =
         "That rises when all nodes run this version of RaftKv; with --manual-upgrade (ManualUpgrade), only after 'raftkv cluster upgrade'.";
 
     /// <summary>Limits the parts under way, so that the restore delays other requests little.</summary>
-    private const int MaxParts = 16;
+    private const int MaxParts = 4;
 
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(100);
 
@@ -31,7 +30,7 @@ internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeo
     private static readonly TimeSpan LongestPause = TimeSpan.FromMilliseconds(250);
 
     private readonly GroupRequests _requests = new(executor, timeout);
-    private readonly List<(Task Sent, int Bytes)> _parts = [];
+    private readonly List<Task> _parts = [];
     private TimeSpan _owedPause;
 
     /// <summary>True to leave half of the time to other tenants: one command with records runs at a time, and a pause as long follows it.</summary>
@@ -40,17 +39,17 @@ internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeo
     /// <summary>
     /// Begins to send a part of the backup, when few enough are under way. Returns the task that sends it. The calls follow each other.
     /// </summary>
-    public async Task<Task> BeginPartAsync(int bytes, Func<Task> send)
+    public async Task<Task> BeginPartAsync(Func<Task> send)
     {
-        while (_parts.Count >= (SharesTime ? 1 : MaxParts) || _parts.Sum(p => p.Bytes) >= windowBytes)
+        while (_parts.Count >= (SharesTime ? 1 : MaxParts))
         {
-            var ended = await Task.WhenAny(_parts.Select(p => p.Sent)).ConfigureAwait(false);
-            _parts.RemoveAll(p => p.Sent == ended);
+            var ended = await Task.WhenAny(_parts).ConfigureAwait(false);
+            _parts.Remove(ended);
             await ended.ConfigureAwait(false);
         }
 
         var part = send();
-        _parts.Add((part, bytes));
+        _parts.Add(part);
         return part;
     }
 
@@ -71,19 +70,6 @@ internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeo
         }
 
         return answer;
-    }
-
-    /// <summary>Sends a write once. Returns false unless it is known to have succeeded. Thread-safe.</summary>
-    public async Task<bool> TryWriteAsync(PartitionRoute route, Action<PooledBuffer> encode, CancellationToken cancellationToken)
-    {
-        try
-        {
-            return (await _requests.SendAsync(route, OperationKind.Write, encode, cancellationToken).ConfigureAwait(false)).Status == ResultStatus.Ok;
-        }
-        catch (Exception e) when (e is UnavailableException or OutcomeUnknownException)
-        {
-            return false;
-        }
     }
 
     /// <summary>Sends a command and returns its successful answer. Thread-safe.</summary>

@@ -40,9 +40,6 @@ internal sealed class PartitionImport(ImportRequests requests, RestoreReporter r
     private Task _send = Task.CompletedTask;
     private ulong _part;
 
-    // True if a part has to be sent again. The group refuses all later ones until then.
-    private volatile bool _hasGap;
-
     public PartitionRoute Route => route;
 
     /// <summary>Revision that all records get; null to keep those of the backup.</summary>
@@ -102,23 +99,18 @@ internal sealed class PartitionImport(ImportRequests requests, RestoreReporter r
         Bytes += record.Key.Length + record.Value.Length;
     }
 
-    /// <summary>Sends the records that were added. Waits only for room among the parts under way, unless the part is long.</summary>
+    /// <summary>Sends the records that were added. Waits for the previous ones only, unless the part is long.</summary>
     public async Task SendAsync(CancellationToken cancellationToken)
     {
         if (_records.Length == 0)
             return;
-        var isLong = _records.Length > LongPartBytes;
-        if (_hasGap || isLong)
-        {
-            await _send.ConfigureAwait(false);
-            _hasGap = false;
-        }
-
+        await _send.ConfigureAwait(false);
         var sending = _records;
+        var isLong = sending.Length > LongPartBytes;
         _records = new();
         WaitingKeys = 0;
         // Wait here and not in the request, so that the memory for waiting records is limited.
-        _send = await requests.BeginPartAsync(sending.Length, () => SendPartAsync(++_part, sending, cancellationToken)).ConfigureAwait(false);
+        _send = await requests.BeginPartAsync(() => SendPartAsync(++_part, sending, cancellationToken)).ConfigureAwait(false);
         if (isLong)
             await _send.ConfigureAwait(false);
     }
@@ -192,35 +184,16 @@ internal sealed class PartitionImport(ImportRequests requests, RestoreReporter r
             static failed => failed.Exception, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
     }
 
-    /// <summary>
-    /// Completes when the group has this part and all earlier ones. The first attempt does not wait for those. If it fails, as it does when it
-    /// overtakes one of them, the part is sent again after them.
-    /// </summary>
     private async Task SendPartAsync(ulong part, PooledBuffer records, CancellationToken cancellationToken)
     {
         using (records)
         {
-            var earlier = _send;
-            var isStored = false;
-            try
-            {
-                if (!earlier.IsCompleted)
-                {
-                    isStored = await requests.TryWriteAsync(route, Encode, cancellationToken).ConfigureAwait(false);
-                    if (!isStored)
-                        _hasGap = true;
-                }
-            }
-            finally
-            {
-                await earlier.ConfigureAwait(false);
-            }
-
-            if (!isStored)
-                await requests.SendBulkAsync(route, OperationKind.Write, Encode, cancellationToken).ConfigureAwait(false);
+            await requests.SendBulkAsync(
+                route,
+                OperationKind.Write,
+                into => ImportCommand.Encode(into, BeginImportCommand.Backup, number, part, records.Span),
+                cancellationToken).ConfigureAwait(false);
         }
-
-        void Encode(PooledBuffer into) => ImportCommand.Encode(into, BeginImportCommand.Backup, number, part, records.Span);
     }
 
     private IEnumerable<(long Count, ContentDigest Digest)> FindLasting(long lastShort) =>
