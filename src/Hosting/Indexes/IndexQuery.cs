@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
 using RaftKv.Engine.Buffers;
@@ -102,6 +103,8 @@ internal readonly record struct IndexQuery(string Name, IndexRange Range, JsonTy
     {
         if (value is null)
             return OrderedValues.Write(into, default, field.Kind, index.IgnoreCase);
+        if (!isBound && value is string text && Ascii.IsValid(text) && RecordProperties.IsPlainText(Type, field))
+            return OrderedValues.WriteText(into, text, index.IgnoreCase);
         var json = RecordProperties.ToJson(Type, field, value, out var isExact) ?? throw Misfit(field, value);
         var tag = OrderedValues.Write(into, json, field.Kind, index.IgnoreCase);
         if (json.ValueKind is JsonValueKind.Object or JsonValueKind.Array

@@ -82,7 +82,7 @@ internal static class OrderedValues
         return WriteTag(into, tag, body);
     }
 
-    private static ValueTag WriteText(IBufferWriter<byte> into, string text, bool ignoreCase)
+    public static ValueTag WriteText(IBufferWriter<byte> into, string text, bool ignoreCase)
     {
         var bytes = Fold(text, ignoreCase);
         WriteTag(into, ValueTag.Text);

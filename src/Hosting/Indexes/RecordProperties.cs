@@ -48,9 +48,7 @@ internal static class RecordProperties
     /// <param name="isExact">True if the property's own converter has written the value.</param>
     public static JsonElement? ToJson(JsonTypeInfo? record, IndexField field, object value, out bool isExact)
     {
-        var type = record;
-        foreach (var name in field.Path)
-            type = type is null ? null : ChildOf(type, name);
+        var type = TypeAt(record, field);
         isExact = type is not null && Plain(type.Type).IsInstanceOfType(value) && IsFinite(value);
         if (isExact)
             return JsonSerializer.SerializeToElement(value, type!);
@@ -66,7 +64,18 @@ internal static class RecordProperties
             : JsonSerializer.SerializeToElement((bool)value, IndexJson.Default.Boolean);
     }
 
+    /// <summary>True if the JSON of a property is its text, so that a lookup needs no serializer.</summary>
+    public static bool IsPlainText(JsonTypeInfo? record, IndexField field) =>
+        field.Kind == FieldKind.Text && TypeAt(record, field) is { } type && type.Type == typeof(string) && !HasConverter(type);
+
     public static JsonElement Quote(string text) => JsonSerializer.SerializeToElement(text, IndexJson.Default.String);
+
+    private static JsonTypeInfo? TypeAt(JsonTypeInfo? type, IndexField field)
+    {
+        foreach (var name in field.Path)
+            type = type is null ? null : ChildOf(type, name);
+        return type;
+    }
 
     private static JsonElement? TryParse(string text)
     {
