@@ -175,8 +175,7 @@ public class ReleasedDataTests
             string[] key = keyFile is null ? [] : ["--key-file", keyFile];
             foreach (var node in cluster.Nodes)
             {
-                if (!IsOfThisBoot(node))
-                    node.Machine?.SetClock(Age);
+                node.Machine?.SetClock(Age);
                 node.MoreArguments = ["--manual-upgrade", .. key];
             }
 
@@ -246,10 +245,12 @@ public class ReleasedDataTests
     private static IEnumerable<object[]> ClustersOf(Func<string, bool> isWanted) =>
         Recorded().Where(r => r.Name != DataRecorder.Archive && isWanted(r.Release)).Select(r => new object[] { r.Release, r.Name });
 
-    /// <summary>True on the machine that has just recorded the data: its monotonic clock shows that no days have passed.</summary>
-    private static bool IsOfThisBoot(RealNode node) =>
-        Path.Combine(node.DataDirectory, ClockFile.Name) is var clocks && File.Exists(clocks)
-        && ClockFile.Decode(File.ReadAllBytes(clocks))?.BootId == MonotonicClock.Instance.BootId;
+    /// <summary>The machine that has recorded the data would measure the stop with its monotonic clock, which can miss a suspension.</summary>
+    private static void PretendReboot(string clocks)
+    {
+        if (ClockFile.Decode(File.ReadAllBytes(clocks)) is { } record && record.BootId == MonotonicClock.Instance.BootId)
+            File.WriteAllBytes(clocks, ClockFile.Encode(record with { BootId = ~record.BootId }));
+    }
 
     private static IEnumerable<(string Release, string Name)> Recorded() =>
         Directory.GetFiles(ReleaseCommand.Folder, "*.tar.gz", SearchOption.AllDirectories).Order(StringComparer.Ordinal)
@@ -259,6 +260,8 @@ public class ReleasedDataTests
     {
         await using var file = new GZipStream(File.OpenRead($"{path}.tar.gz"), CompressionMode.Decompress);
         await TarFile.ExtractToDirectoryAsync(file, directory, overwriteFiles: false);
+        foreach (var clocks in Directory.GetFiles(directory, ClockFile.Name, SearchOption.AllDirectories))
+            PretendReboot(clocks);
     }
 
     /// <summary>Asks the nodes in turn and returns the differences.</summary>
