@@ -162,6 +162,9 @@ public sealed class ServerHostTests
         await app.StartAsync();
         using var busy = await ConnectAsync(app);
         using var idle = await ConnectAsync(app);
+        // A stop resets a connection that it has not accepted yet.
+        await SendAllAsync(idle, "PING\r\n");
+        Assert.Equal("+PONG\r\n", await ReceiveAsync(idle, 7));
         await busy.SendAsync(Encoding.ASCII.GetBytes("PING\r\nSET a 1\r\n"));
         Assert.Equal("+PONG\r\n", await ReceiveAsync(busy, 7));
         // If the first command was slow, other clients are served before the second.
