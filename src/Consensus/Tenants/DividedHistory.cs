@@ -26,7 +26,8 @@ internal static class DividedHistory
                     changes.Write(keys.Encoded);
             }
 
-            if (changes.Length > 0)
+            // Entries without changes are the bounds of skipped revisions, which concern both halves.
+            if (changes.Length > 0 || entries.Changes.IsEmpty)
                 ChangedEntries.Write(into, entries.Revision, changes.Span);
         }
     }

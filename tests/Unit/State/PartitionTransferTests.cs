@@ -1,4 +1,5 @@
 using System.Text;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
@@ -521,6 +522,26 @@ public sealed class PartitionTransferTests : IDisposable
         Pass(60_001);
         Expire(_to);
         Assert.Equal(LockClaimStatus.Holding, Acquire(_to, "another"));
+    }
+
+    [Fact]
+    public void A_watch_continues_through_a_raise_and_a_split_but_not_from_a_skipped_revision()
+    {
+        var position = Put(_from, "before", "1");
+        _from.Partition = _to.Partition = 0;
+        Array.ForEach([_from, _to], group => group.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current)));
+        _from.Run(into => RaiseRevisionsCommand.Encode(into, 1UL << 50));
+        _from.Partition = _to.Partition = Partition;
+        Put(_from, "after", "1");
+        var number = Begin();
+        Copy(number, 1);
+        var released = _from.Apply(into => ReleaseCommand.Encode(into, number, 1000));
+        using var history = new PooledBuffer();
+        DividedHistory.Write(new CommandResult(_from.Query(into => ReadHistoryCommand.Encode(into, 1 << 20))).Body, _ => true, history);
+        _to.Run(into =>
+            ActivateCommand.Encode(into, From, number, new CommandResult(released).Revision, history.Span, new CommandResult(released).Body));
+        Assert.Equal(["Put after"], Watch(_to, position));
+        Assert.Equal(ResultStatus.Compacted, Status(_to.Query(into => WatchCommand.Encode(into, position + 100, 1 << 20, false, []))));
     }
 
     private static LockClaimStatus Acquire(CommandDriver group, string owner) =>

@@ -77,11 +77,9 @@ public sealed class ChangeHistory : IDisposable
     internal ulong Read(uint partition, ulong from, ulong current, in ChangeFilter filter, uint maxBytes, PooledBuffer into) =>
         _histories.TryGetValue(partition, out var history) ? history.Read(from, current, filter, maxBytes, into) : current;
 
-    /// <summary>See <see cref="PartitionHistory.ReadNewest"/>. It begins after skipped revisions, which no other group knows.</summary>
+    /// <summary>See <see cref="PartitionHistory.ReadNewest"/>.</summary>
     internal ulong ReadNewest(Partition partition, uint maxBytes, PooledBuffer into) =>
-        _histories.TryGetValue(partition.Number, out var history)
-            ? Math.Max(history.ReadNewest(maxBytes, into), history.SkippedUntil)
-            : _loadedAt + partition.Offset;
+        _histories.TryGetValue(partition.Number, out var history) ? history.ReadNewest(maxBytes, into) : _loadedAt + partition.Offset;
 
     /// <summary>
     /// Returns the served partitions that may have a change after a log index that passes the filter. New settings count, because a move or a
@@ -260,6 +258,12 @@ public sealed class ChangeHistory : IDisposable
         using var changes = new PooledBuffer();
         for (var read = new ChangedEntries(entries); read.MoveNext();)
         {
+            if (read.Changes.IsEmpty)
+            {
+                history.Skip(read.Revision, read.MoveNext() ? read.Revision : 0);
+                continue;
+            }
+
             changes.Clear();
             for (var keys = new ChangedKeys(read.Changes); keys.MoveNext();)
             {

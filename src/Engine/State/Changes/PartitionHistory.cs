@@ -61,9 +61,6 @@ internal sealed class PartitionHistory
     /// <summary>Notes that the partition has never had the revisions from the first one until before the end.</summary>
     public void Skip(ulong first, ulong end) => _skipped = [.. _skipped.Where(s => s.End > Since), (first, end)];
 
-    /// <summary>Revision from which none was skipped.</summary>
-    public ulong SkippedUntil => _skipped is [.., var last] ? last.End : 0;
-
     public bool WasSkipped(ulong revision)
     {
         foreach (var (first, end) in _skipped)
@@ -129,9 +126,16 @@ internal sealed class PartitionHistory
 
     /// <summary>
     /// Appends the newest entries, as many as fit <paramref name="maxBytes"/>. Returns the revision after which they start.
+    /// Two entries without changes, before the others, are the bounds of skipped revisions.
     /// </summary>
     public ulong ReadNewest(uint maxBytes, PooledBuffer into)
     {
+        foreach (var skipped in _skipped)
+        {
+            ChangedEntries.Write(into, skipped.First, []);
+            ChangedEntries.Write(into, skipped.End, []);
+        }
+
         var first = _chunks.Count;
         for (var bytes = 0L; first > 0 && (bytes += _chunks[first - 1].Bytes.Length) <= maxBytes;)
             first--;
