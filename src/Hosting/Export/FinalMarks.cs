@@ -1,54 +1,71 @@
 namespace RaftKv.Hosting.Export;
 
-/// <summary>The marks of complete keys, which an import removes at its end: see <see cref="ImportPart.FinalMark"/>. Not thread-safe.</summary>
-/// <remarks>Invariant: the marks of collections do not make a file exceed a quota that its data keeps (<c>ImportTests</c>).</remarks>
-/// <param name="writesOf">Returns the writer for a database.</param>
-internal sealed class FinalMarks(Func<int, ImportWrites> writesOf) : IDisposable
-{
-    private const int MarksPerWrite = 100;
+/// <summary>The mark of a complete key: see <see cref="ImportPart.FinalMark"/>.</summary>
+internal readonly record struct FinalMark(byte[] Key, byte[] Value, long? ExpiresAt);
 
-    // The marked keys, each under the number of its database.
+/// <summary>The marks of complete keys, which an import removes at its end. Not thread-safe.</summary>
+/// <remarks>Invariant: the marks of collections do not make a file exceed a quota that its data keeps (<c>ImportTests</c>).</remarks>
+internal sealed class FinalMarks : IDisposable
+{
+    private const int MarksPerWrite = 100, HeadSize = 1 + sizeof(long);
+
+    // Under the key of each mark: the number of its database, its expiry or 0, and its value.
     private readonly ElementSpool _queues = new(), _collections = new();
 
-    // Marks that an earlier import has left, and that this one finds after it has read the other spool.
-    private readonly ElementSpool _late = new();
-    private bool _isFull;
+    // End of the marks in the spool of collections that have made room; null until a quota is full.
+    private long? _removedUntil;
+    private bool _hasStoredMarks;
 
-    /// <summary>True if a last part leaves a mark. Few short sets hold jobs, so they go without its cost.</summary>
-    public bool IsNeededFor(ImportPart part) =>
-        part.IsQueue || (!_isFull && part.CanBeEmptied && (part.Number > 0 || part.Head.Kind == LineKind.List));
+    /// <summary>True if a last part leaves a mark.</summary>
+    public bool IsNeededFor(ImportPart part) => part.IsQueue || (_removedUntil is null && CanHoldJobs(part));
 
     /// <summary>Notes a part that is done.</summary>
     public void Add(ImportPart part)
     {
-        if (part is { IsLast: true, CanBeEmptied: true } && (part.Outcome == PartOutcome.Stored ? part.KeepsMark : part.StoredMark is not null))
-            (part.IsQueue ? _queues : _isFull ? _late : _collections).Add([(byte)part.Head.Database], part.Head.StoredKeys[0]);
+        var isStored = part.Outcome == PartOutcome.Stored;
+        if (!part.IsLast || !part.CanBeEmptied || (isStored ? CanHoldJobs(part) ? part.FinalMark : null : part.StoredMark) is not { } mark)
+            return;
+        _hasStoredMarks |= !part.IsQueue && (!isStored || part.KeepsMark);
+        var spool = part.IsQueue ? _queues : _collections;
+        spool.Add(part.MarkKey, [(byte)part.Head.Database, .. BitConverter.GetBytes(part.Head.ExpiresAt ?? 0), .. mark]);
     }
 
-    /// <summary>Gives up the marks of collections, except of those that workers have emptied. Returns false if it has done so before.</summary>
-    public async Task<bool> TryMakeRoomAsync()
+    /// <summary>Removes the marks of collections, and writes no further ones. Returns false if that changes nothing.</summary>
+    public async Task<bool> TryMakeRoomAsync(Func<int, ImportWrites> writesOf)
     {
-        if (_isFull)
+        if (_removedUntil is not null && !_hasStoredMarks)
             return false;
-        _isFull = true;
-        foreach (var (writes, keys) in Read(_collections))
-            await writes.RemoveMarksAsync(await writes.FindPresentAsync(keys).ConfigureAwait(false)).ConfigureAwait(false);
+        (var from, _removedUntil, _hasStoredMarks) = (_removedUntil ?? 0, _collections.Length, false);
+        foreach (var marks in Read(_collections, from))
+            await writesOf(marks.Key).RemoveAsync(marks).ConfigureAwait(false);
         return true;
     }
 
-    public async Task RemoveAsync()
+    /// <summary>After a stop, stores the marks that had no room, beyond the quota.</summary>
+    public async Task PutBackAsync(Func<int, ImportWrites> writesOf)
     {
-        foreach (var (writes, keys) in Read(_collections).Concat(Read(_late)).Concat(Read(_queues)))
-            await writes.RemoveMarksAsync(keys).ConfigureAwait(false);
+        foreach (var marks in _removedUntil is null ? [] : Read(_collections))
+            await writesOf(marks.Key).PutBeyondQuotaAsync(marks).ConfigureAwait(false);
+    }
+
+    public async Task RemoveAsync(Func<int, ImportWrites> writesOf)
+    {
+        foreach (var marks in Read(_collections).Concat(Read(_queues)))
+            await writesOf(marks.Key).RemoveAsync(marks).ConfigureAwait(false);
     }
 
     public void Dispose()
     {
         _queues.Dispose();
         _collections.Dispose();
-        _late.Dispose();
     }
 
-    private IEnumerable<(ImportWrites Writes, List<byte[]> Keys)> Read(ElementSpool spool) => spool.Read(0, spool.Length).Chunk(MarksPerWrite)
-        .SelectMany(chunk => chunk.GroupBy(key => key.Name[0], key => key.Value, (database, keys) => (writesOf(database), keys.ToList())));
+    /// <summary>Few short sets hold jobs, so they go without the cost of a mark.</summary>
+    private static bool CanHoldJobs(ImportPart part) => part.CanBeEmptied && (part.Number > 0 || part.Head.Kind is LineKind.List or LineKind.Queue);
+
+    private static IEnumerable<IGrouping<int, FinalMark>> Read(ElementSpool spool, long from = 0) => spool.Read(from, spool.Length)
+        .Chunk(MarksPerWrite).SelectMany(chunk => chunk.GroupBy(mark => (int)mark.Value[0], mark => Decode(mark.Name, mark.Value)));
+
+    private static FinalMark Decode(byte[] key, byte[] bytes) =>
+        new(key, bytes[HeadSize..], BitConverter.ToInt64(bytes, 1) is not 0 and var date ? date : null);
 }

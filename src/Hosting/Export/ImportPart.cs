@@ -47,7 +47,7 @@ internal sealed class ImportPart(ImportLine head)
     public PartOutcome Outcome { get; set; }
 
     /// <summary>The key of the mark, which has the hash tag of the key; null for a string.</summary>
-    public byte[]? MarkKey => head.Kind == LineKind.Value ? null : field ??= MarkKeyOf(head.StoredKeys[0]);
+    public byte[]? MarkKey => head.Kind == LineKind.Value ? null : field ??= [.. MarkPrefix, .. head.StoredKeys[0].Take(CommandLimits.NameCeiling)];
 
     /// <summary>The mark that the store has before this part; null if it has none.</summary>
     public byte[]? StoredMark { get; set; }
@@ -67,8 +67,6 @@ internal sealed class ImportPart(ImportLine head)
     public bool KeepsMark { get; set; }
 
     private static ReadOnlySpan<byte> MarkPrefix => "~import/"u8;
-
-    public static byte[] MarkKeyOf(byte[] key) => [.. MarkPrefix, .. key.Take(CommandLimits.NameCeiling)];
 
     public static bool IsMark(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
         key.StartsWith(MarkPrefix) && value.IndexOf((byte)' ') is > 0 and var space && value.Length == space + 1 + HashDigits;

@@ -55,30 +55,20 @@ internal sealed class ImportWrites(TenantClient client, ImportSets sets, bool ov
         }
     }
 
-    public ValueTask<bool> RemoveMarksAsync(List<byte[]> keys) => keys.Count == 0 ? new(true) : PaceAsync(() =>
+    public ValueTask<bool> RemoveAsync(IEnumerable<FinalMark> marks) => ChangeAsync(marks, (into, mark) => DeleteCommand.Encode(into, mark.Key));
+
+    public ValueTask<bool> PutBeyondQuotaAsync(IEnumerable<FinalMark> marks) => ChangeAsync(marks, (into, mark) =>
     {
-        using var batch = new Batch(client.RentBatch<bool>(OperationKind.Write, null, keys.Count));
-        foreach (var marked in keys)
-            batch.Add(ImportPart.MarkKeyOf(marked), (into, key) => DeleteCommand.Encode(into, key));
-        return TrySendAsync(batch);
+        PutCommand.Encode(into, mark.Key, mark.Value, expiry: mark.ExpiresAt is { } date ? Expiry.At(date) : Expiry.None);
+        client.WaiveQuota(into.WritableSpan, CommandKind.PutBeyondQuota);
     });
 
-    public ValueTask<List<byte[]>> FindPresentAsync(List<byte[]> keys) => PaceAsync(() =>
+    private ValueTask<bool> ChangeAsync(IEnumerable<FinalMark> marks, Action<PooledBuffer, FinalMark> encode) => PaceAsync(() =>
     {
-        var operation = client.Rent<List<byte[]>>(OperationKind.Read, null);
-        KeyBatches.Encode(operation, [.. keys], default, static (into, key) => GetCommand.Encode(into, key.Span, headerOnly: true));
-        return client.RunAsync(operation, done =>
-        {
-            var results = KeyBatches.ReadResults(done);
-            var present = new List<byte[]>();
-            foreach (var key in keys)
-            {
-                if (results.MoveNext() && results.Current.Status != ResultStatus.NotFound)
-                    present.Add(key);
-            }
-
-            return present;
-        }, cancellationToken);
+        using var batch = new Batch(client.RentBatch<bool>(OperationKind.Write, null, marks.Count()));
+        foreach (var mark in marks)
+            batch.Add(mark.Key, (into, _) => encode(into, mark));
+        return TrySendAsync(batch);
     });
 
     private async Task<bool> PutAsync(TenantTransaction transaction, RecordStore records, List<ImportPart> parts)

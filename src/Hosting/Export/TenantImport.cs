@@ -19,6 +19,7 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
 
     private readonly TenantClient _client = clientOf(0);
     private readonly ImportSets _sets = new(clientOf(0), cancellationToken);
+    private readonly FinalMarks _marks = new();
     private readonly SeenKeys _collections = new();
     private readonly HashSet<UInt128> _waitingKeys = [];
     private List<ImportPart> _waiting = [];
@@ -27,9 +28,24 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
     private ImportReport _done = new();
     private bool _awaitsEnd;
 
-    private FinalMarks Marks => field ??= new(WritesOf);
-
     public async Task<ImportReport> RunAsync(Stream source)
+    {
+        try
+        {
+            return await StoreAllAsync(source).ConfigureAwait(false);
+        }
+        catch
+        {
+            // A cancelled import needs its marks too. The caller hears of the first failure.
+            await _marks.PutBackAsync(database => new(clientOf(database), _sets, options.Overwrite, CancellationToken.None))
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            throw;
+        }
+    }
+
+    public void Dispose() => _marks.Dispose();
+
+    private async Task<ImportReport> StoreAllAsync(Stream source)
     {
         await _sets.ListAsync().ConfigureAwait(false);
         var (reader, isEmpty) = (new LineReader(source, options.HoldMemory), true);
@@ -41,7 +57,7 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
                 throw isEmpty ? new InvalidDataException("The file has no data.") : CutOff();
             await CloseAsync().ConfigureAwait(false);
             await FlushAsync().ConfigureAwait(false);
-            await Marks.RemoveAsync().ConfigureAwait(false);
+            await _marks.RemoveAsync(WritesOf).ConfigureAwait(false);
             return _done;
         }
         catch (Exception e) when (IsFailure(e))
@@ -51,8 +67,6 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
             throw new ImportException(reader.FirstLine, e, _done);
         }
     }
-
-    public void Dispose() => Marks.Dispose();
 
     private static InvalidDataException CutOff() => new("""The export is cut off before its last line, {"kind":"end"}.""");
 
@@ -95,7 +109,7 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
         }
         catch (QuotaExceededException e) when (Obstacles.Of(e) == Obstacle.Full)
         {
-            if (!await Marks.TryMakeRoomAsync().ConfigureAwait(false))
+            if (!await _marks.TryMakeRoomAsync(WritesOf).ConfigureAwait(false))
                 throw;
             await WritesOf(0).PaceAsync(BuildAsync).ConfigureAwait(false);
         }
@@ -178,7 +192,7 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
     private async Task<bool> TryStoreTogetherAsync(List<ImportPart> parts, RetryDeadline? deadline)
     {
         var writes = WritesOf(parts[0].Head.Database);
-        parts.ForEach(part => part.KeepsMark = Marks.IsNeededFor(part));
+        parts.ForEach(part => part.KeepsMark = _marks.IsNeededFor(part));
         try
         {
             if (!await writes.TryStoreAsync(parts).ConfigureAwait(false))
@@ -191,7 +205,7 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
         catch (Exception e) when (IsFailure(e))
         {
             if (parts.Count == 1 && e is QuotaExceededException { Quota: not TenantQuota.Operations }
-                && await Marks.TryMakeRoomAsync().ConfigureAwait(false))
+                && await _marks.TryMakeRoomAsync(WritesOf).ConfigureAwait(false))
                 return false;
             if (parts.Count == 1 || e is UnavailableException or OutcomeUnknownException or IndexNotReadyException)
                 throw new ImportException(writes.RefusedLine ?? parts[0].Commands[0].Line, e, _done);
@@ -202,7 +216,7 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
         }
 
         Report(parts[^1].LastLine, parts);
-        parts.ForEach(Marks.Add);
+        parts.ForEach(_marks.Add);
         return true;
     }
 

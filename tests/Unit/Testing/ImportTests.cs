@@ -247,6 +247,26 @@ public sealed class ImportTests : IAsyncLifetime
         Assert.Equal(30, await tenant.CountAsync(KeyRange.Prefix("l")));
     }
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public async Task Repeating_an_import_after_a_full_quota_adds_no_job_twice(int partitions)
+    {
+        var tenant = await Node.Tenants.CreateAsync("small", new() { MaxKeys = 20, Partitions = partitions });
+        string[] lines = [.. Enumerable.Range(0, 50).Select(i => $$"""{"kind":"list","key":"l{{i}}","value":"{{i}}"}""")];
+        var handled = new List<string>();
+        for (var isDone = false; !isDone;)
+        {
+            var failure = await Record.ExceptionAsync(() => Node.ImportAsync(lines, "small"));
+            Assert.True((isDone = failure is null) || failure is ImportException { Cause: QuotaExceededException, Done.Stored: > 0 });
+            handled.AddRange(await Node.ExportAsync("small", "l"));
+            Assert.Distinct(handled);
+            await tenant.DeleteRangeAsync(KeyRange.Prefix("l"));
+        }
+
+        Assert.Equal((50, 0), (handled.Count, await tenant.CountAsync(KeyRange.All)));
+    }
+
     [Fact]
     public async Task An_export_that_was_read_in_another_code_page_is_refused()
     {
