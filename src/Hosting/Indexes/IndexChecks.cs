@@ -111,7 +111,7 @@ internal static class IndexChecks
     {
         using var json = RecordKeys.TryParse(record);
         var kept = Array.FindAll(index.Checks!, check => json is null || check.HoldsFor(index.Fields, json.RootElement, writer?.Forms)
-            || (store.Declared?.Shape.ViewOf(index) is { } declared && declared.Check == check && declared.FindMismatch(record) is null));
+            || (store.Schemas.FindReader(store)?.ViewOf(index) is { } reader && reader.Check == check && reader.FindMismatch(record) is null));
         return kept.Length == index.Checks!.Length ? stored : stored.With(index with { Checks = kept });
     }
 

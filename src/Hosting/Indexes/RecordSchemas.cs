@@ -8,6 +8,7 @@ namespace RaftKv.Hosting.Indexes;
 internal sealed class RecordSchemas
 {
     private readonly ConcurrentDictionary<(string? Tenant, string Prefix), WantedIndex[]> _added = [];
+    private readonly ConcurrentDictionary<(string? Tenant, string Prefix), RecordShape> _readers = [];
     private ImmutableArray<DeclaredSet> _declared = [];
 
     public IndexJobs Jobs { get; } = new();
@@ -36,6 +37,13 @@ internal sealed class RecordSchemas
 
         return found;
     }
+
+    /// <summary>Remembers the type with which an index was added.</summary>
+    public void SetReader(RecordStore store) => _readers[(store.Client.Name, store.Keys.Prefix)] = store.Shape!;
+
+    /// <summary>Returns the type with which this process reads a set; null if it is not known.</summary>
+    public RecordShape? FindReader(RecordStore store) =>
+        FindDeclared(store)?.Shape ?? _readers.GetValueOrDefault((store.Client.Name, store.Keys.Prefix));
 
     /// <summary>Updates and returns the unique indexes that <c>AddIndexAsync</c> has made ready.</summary>
     public WantedIndex[] FollowAdded(RecordStore store, StoredIndexes stored)
@@ -68,5 +76,7 @@ internal sealed class RecordSchemas
     {
         foreach (var (key, _) in _added.Where(pair => pair.Key.Tenant == name))
             _added.TryRemove(key, out _);
+        foreach (var (key, _) in _readers.Where(pair => pair.Key.Tenant == name))
+            _readers.TryRemove(key, out _);
     }
 }

@@ -80,6 +80,7 @@ public sealed partial class RecordSet<T>
             var builder = new IndexBuilder(_store.Pin(), cancellationToken);
             await builder.RemoveLeftoversAsync().ConfigureAwait(false);
             var index = await builder.AddAsync(wanted, options.Progress).ConfigureAwait(false);
+            _store.Schemas.SetReader(_store);
             if (index.Unique)
                 _store.Schemas.SetAdded(_store, name, new(wanted with { Id = index.Id }, _store.Shape!));
         }

@@ -188,11 +188,13 @@ public class ChangedTypeTests
         await AssertImportAsync(FileShare.Read | FileShare.Delete, "Delete, Read", Texts);
         await AssertImportAsync<Shade[]>([Shade.Red, Shade.Green], new object[] { "Red", 1 }, Texts, "Value[]");
         await AssertImportAsync((Shade)7, 1, Texts, isDeclared: true);
+        await AssertImportAsync((Shade)7, 1, Texts, isEmbedded: true);
 
-        static async Task AssertImportAsync<T>(T right, object wrong, JsonSerializerOptions options, string path = "Value", bool isDeclared = false)
+        static async Task AssertImportAsync<T>(
+            T right, object wrong, JsonSerializerOptions options, string path = "Value", bool isDeclared = false, bool isEmbedded = false)
         {
             await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
-            var set = Open<Box<T>>(t.RemoteTenant, options);
+            var set = Open<Box<T>>(isEmbedded ? t.Tenant : t.RemoteTenant, options);
             await set.AddIndexAsync("n", [path]);
             using var declared = isDeclared ? t.Node.Tenants.DeclareRecords("p/", TypeOf<Box<T>>(options), _ => { }) : null;
             var definitions = await t.Tenant.GetAsync("~indexes/p/");
