@@ -72,5 +72,8 @@ public sealed class PartitionWalk(IKeyRouter keys, KeyLayout layout, WalkPositio
         return Layout.IndexAt(_end) >= 0;
     }
 
+    /// <summary>Visits the partitions again, from a <see cref="WalkPosition.Start"/> of this walk.</summary>
+    internal void RestartAt(int start) => Position = new(start, []);
+
     private IEnumerable<StartedRange> LongerRanges() => Position.Started.Where(range => range.End > _end);
 }

@@ -35,7 +35,7 @@ internal sealed record DeclaredSet(
     Func<RecordStore, RecordConversion> WriteAgain,
     Func<string, bool>? Filter)
 {
-    /// <summary>A flush clears one partition after the other. A build in between would leave entries of cleared records.</summary>
+    /// <summary>A flush of several partitions deletes the definitions again at its end, which would waste a build.</summary>
     private static readonly TimeSpan FlushTime = TimeSpan.FromSeconds(1);
 
     /// <summary>Fires when the declaration ends, or its node or client stops.</summary>

@@ -172,6 +172,7 @@ internal sealed class IndexBuilder(RecordStore store, CancellationToken cancella
             return index;
         }
 
+        await store.RequireNoFlushAsync(transaction, wanted.Name).ConfigureAwait(false);
         // The shortage counts only here, because the entries of another builder could have caused it.
         if (shortage is not null)
             throw shortage;

@@ -6,6 +6,8 @@ namespace RaftKv.Hosting.Indexes;
 /// <remarks>Invariant: no record gets a new value while a unique index that the application relies on is missing (<c>DeclaredSetTests</c>).</remarks>
 internal static class IndexGate
 {
+    private static readonly TimeSpan FlushPause = TimeSpan.FromMilliseconds(50);
+
     /// <summary>Returns an index that can answer the store's type.</summary>
     /// <exception cref="IndexNotReadyException">It cannot. If a job can change that, the transaction waits for it and runs again.</exception>
     public static IndexDefinition Require(this RecordStore store, StoredIndexes stored, string name, TenantTransaction? transaction)
@@ -91,6 +93,21 @@ internal static class IndexGate
             var held = keys.EntryKeys([index!], other, record?.Value);
             if (Array.Find(taken, entry => entry.IsAmong(held)) is { Key: not null } entry)
                 throw new DuplicateValueException([store.DescribeDuplicate(entry, put.Key, put.New, keys.NameOf(other))], "Nothing was changed.");
+        }
+    }
+
+    /// <summary>Lets the definition of an index wait for the end of a flush, which would remove a part of its entries.</summary>
+    public static async Task RequireNoFlushAsync(this RecordStore store, TenantTransaction transaction, string name)
+    {
+        try
+        {
+            await transaction.GetAsync(LibraryKeys.FlushLock).ConfigureAwait(false);
+        }
+        catch (WrongValueException)
+        {
+            var notReady = new IndexNotReadyException(store.Keys.Prefix, name, "cannot be built during a flush: repeat the call later");
+            transaction.Prerequisite = (left, token) => left > 2 * FlushPause ? store.Client.Clock.DelayAsync(FlushPause, token) : throw notReady;
+            throw notReady;
         }
     }
 

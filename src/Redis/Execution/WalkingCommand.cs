@@ -69,6 +69,9 @@ internal abstract class WalkingCommand : SteppedCommand
         return numbers;
     }
 
+    /// <summary>Returns the partition of the next step: see <see cref="PartitionWalk.Locate"/>.</summary>
+    protected virtual int Locate() => Walk.Locate();
+
     /// <summary>Encodes the command for one partition.</summary>
     /// <param name="after">See <see cref="PartitionWalk.ResumeKey"/>.</param>
     protected abstract void EncodeVisit(PooledBuffer into, byte[]? after);
@@ -80,8 +83,12 @@ internal abstract class WalkingCommand : SteppedCommand
     protected virtual bool OnCatalogueRead(RespSession session, RespOperation operation, CommandResult result) =>
         throw new InvalidOperationException("The command has not begun a walk.");
 
-    /// <summary>Writes the reply after a step has failed.</summary>
-    protected virtual void WriteFailure(RespSession session, string error) => session.Writer.Error(error);
+    /// <summary>Handles a step that has failed. Returns true if the reply is written.</summary>
+    protected virtual bool OnFailed(RespSession session, RespOperation operation, string error)
+    {
+        session.Writer.Error(error);
+        return true;
+    }
 
     /// <summary>Makes the first step of another walk the next step. Returns false, because the reply is not written.</summary>
     protected bool BeginWalk(IKeyRouter keys, RespOperation operation)
@@ -111,17 +118,11 @@ internal abstract class WalkingCommand : SteppedCommand
     {
         // Only a plan that handles failures gets here without a result.
         if (operation.Status is OperationStatus.Unavailable or OperationStatus.OutcomeUnknown)
-        {
-            WriteFailure(session, operation.Refusal!.ToRedisError());
-            return true;
-        }
+            return OnFailed(session, operation, operation.Refusal!.ToRedisError());
 
         var result = results.Next();
         if (result.Status is not (ResultStatus.Ok or ResultStatus.NotFound))
-        {
-            WriteFailure(session, Replies.Describe(result));
-            return true;
-        }
+            return OnFailed(session, operation, Replies.Describe(result));
 
         if (_keys is null)
             return OnCatalogueRead(session, operation, result);
@@ -148,7 +149,7 @@ internal abstract class WalkingCommand : SteppedCommand
             return;
         }
 
-        _index = _walk.Locate();
+        _index = Locate();
         EncodeVisit(into, _walk.ResumeKey);
     }
 }

@@ -65,6 +65,19 @@ public class DeclaredSetTests
     }
 
     [Fact]
+    public async Task No_index_is_built_and_no_unique_value_is_taken_during_a_flush()
+    {
+        await using var t = await IndexedTenant.StartAsync(partitions: 4, hasIndexes: false);
+        var flush = await t.Tenant.LockAsync(LibraryKeys.FlushLock);
+        using var declared = t.Node.Tenants.DeclareRecords("p/", PersonJson.Default.Person, Declare);
+        await Assert.ThrowsAsync<IndexNotReadyException>(() => t.People.AddIndexAsync("other", ["Age"]));
+        await Assert.ThrowsAsync<IndexNotReadyException>(async () => await t.People.PutAsync("a", new Person("a")));
+        Assert.Equal(0, await t.Tenant.CountAsync(KeyRange.Prefix("~index")));
+        await flush.DisposeAsync();
+        await AwaitIndexesAsync(t.Tenant);
+    }
+
+    [Fact]
     public async Task A_tenant_with_duplicates_is_reported_and_takes_all_writes_but_new_duplicates()
     {
         await using var t = await IndexedTenant.StartAsync(records: 3, hasIndexes: false);

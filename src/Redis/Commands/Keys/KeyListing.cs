@@ -40,10 +40,10 @@ internal sealed class KeyListing(ScanOptions options, PooledBuffer found) : Walk
     protected override bool OnVisited(RespSession session, RespOperation operation, CommandResult result) =>
         _isCounting ? OnCounted(session, operation, result) : OnListed(session, operation, result);
 
-    protected override void WriteFailure(RespSession session, string error)
+    protected override bool OnFailed(RespSession session, RespOperation operation, string error)
     {
         found.Dispose();
-        base.WriteFailure(session, error);
+        return base.OnFailed(session, operation, error);
     }
 
     private bool OnCounted(RespSession session, RespOperation operation, CommandResult result)
@@ -53,10 +53,7 @@ internal sealed class KeyListing(ScanOptions options, PooledBuffer found) : Walk
             return false;
         var limit = session.Server.Limits.MaxListedBytes;
         if (_count > limit / MinKeyBytes)
-        {
-            WriteFailure(session, $"ERR the reply with {_count} keys would exceed the limit of {limit} bytes; use SCAN");
-            return true;
-        }
+            return OnFailed(session, operation, $"ERR the reply with {_count} keys would exceed the limit of {limit} bytes; use SCAN");
 
         _isCounting = false;
         _count = 0;
@@ -67,10 +64,7 @@ internal sealed class KeyListing(ScanOptions options, PooledBuffer found) : Walk
     {
         _count += ScanCommands.CollectMatches(result, options, found);
         if (found.Length > session.Server.Limits.MaxListedBytes)
-        {
-            WriteFailure(session, $"ERR the reply would exceed the limit of {session.Server.Limits.MaxListedBytes} bytes; use SCAN");
-            return true;
-        }
+            return OnFailed(session, operation, $"ERR the reply would exceed the limit of {session.Server.Limits.MaxListedBytes} bytes; use SCAN");
 
         if (TryReadNextPage(operation, result))
             return false;

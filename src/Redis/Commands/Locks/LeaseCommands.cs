@@ -104,10 +104,7 @@ internal static class LeaseCommands
             }
 
             if (found.Length > CommandLimits.ResultCeiling)
-            {
-                WriteFailure(session, $"ERR the list of leases exceeds the limit of {CommandLimits.ResultCeiling} bytes");
-                return true;
-            }
+                return OnFailed(session, operation, $"ERR the list of leases exceeds the limit of {CommandLimits.ResultCeiling} bytes");
 
             if (TryReadNextPage(operation, result))
                 return false;
@@ -117,10 +114,10 @@ internal static class LeaseCommands
             return true;
         }
 
-        protected override void WriteFailure(RespSession session, string error)
+        protected override bool OnFailed(RespSession session, RespOperation operation, string error)
         {
             found.Dispose();
-            base.WriteFailure(session, error);
+            return base.OnFailed(session, operation, error);
         }
     }
 }

@@ -217,6 +217,10 @@ internal static class InfoCommand
             return ++_current < _databases.Count ? BeginWalk(_databases[_current].Router, operation) : Write(session, sections, _databases);
         }
 
-        protected override void WriteFailure(RespSession session, string error) => Write(session, sections, null);
+        protected override bool OnFailed(RespSession session, RespOperation operation, string error)
+        {
+            Write(session, sections, null);
+            return true;
+        }
     }
 }

@@ -2,8 +2,8 @@ using System.Text;
 using System.Text.Json;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
-using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Tests.Jepsenish.Simulation.Disasters;
@@ -25,7 +25,7 @@ internal sealed class Operations(Service service, TicketModel model, Calls calls
         LifeEvent.Deploy => BuildAfterAsync(service.DeployAsync),
         LifeEvent.Rebuild => BuildAfterAsync(RebuildAsync),
         LifeEvent.Rewrite => RewriteAsync(),
-        LifeEvent.Expire => new ExpiryWave(service, model, troubles, new Reads(calls, troubles), writes).RunAsync(),
+        LifeEvent.Expire => new ExpiryWave(service, model, troubles, new Reads(calls), writes).RunAsync(),
         LifeEvent.Throttle => troubles.DuringAsync(Trouble.Throttled, ThrottleAsync),
         LifeEvent.Fill => troubles.DuringAsync(Trouble.Full, FillAsync),
         LifeEvent.Import => ImportAsync(),
@@ -160,17 +160,16 @@ internal sealed class Operations(Service service, TicketModel model, Calls calls
     private static async Task ClearPartitionsAsync(Instance at)
     {
         var client = at.Tenant.Client;
-        var clear = new PartitionRequest<bool>(client, OperationKind.Write, operation => ClearCommand.Encode(operation.Command), (_, _) => true);
-        var layout = await client.FindLayoutAsync(default, default);
-        for (var i = 0; i < layout.Partitions.Count; i++)
+        var walk = new PartitionWalk(client.Keys, await client.FindLayoutAsync(default, default));
+        var (steps, hasNext) = (new FlushSteps(client.Keys, walk, client.Executor.FeatureLevel), true);
+        var request = new PartitionRequest<bool>(
+            client, OperationKind.Write, operation => steps.Encode(operation.Command), (_, result) => hasNext = steps.MoveNext(result));
+        while (hasNext)
         {
-            await SleepAsync(0, Ambient.Random.Pick([1, 300]));
-            if ((await clear.AskAsync(layout, i, default)).IsSplit)
-                (layout, i) = (await client.FindLayoutAsync(default, default), -1);
+            await SleepAsync(0, Ambient.Random.Pick([1, 200]));
+            var index = steps.Locate();
+            await request.AskAsync(walk.Layout, index, default);
         }
-
-        if (layout.Partitions.Count > 1)
-            await at.Tenant.DeleteAsync(LibraryKeys.IndexDefinitions + Release.Prefix);
     }
 
     private Task ChangeAsync(Change change, Func<Instance> choose, Func<Instance, Task> procedure) =>

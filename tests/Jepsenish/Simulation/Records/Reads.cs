@@ -2,11 +2,12 @@ using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Indexes;
 using RaftKv.Tests.Jepsenish.Simulation.Disasters;
+using Xunit;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Records;
 
 /// <summary>The reads of the service, in and outside transactions.</summary>
-internal sealed class Reads(Calls calls, Troubles troubles)
+internal sealed class Reads(Calls calls)
 {
     private const int MaxPages = 4;
 
@@ -46,8 +47,7 @@ internal sealed class Reads(Calls calls, Troubles troubles)
             var count = isInTransaction
                 ? await at.Tenant.TransactAsync(tx => query.CountAsync(at.Tickets.In(tx)).AsTask())
                 : await query.CountAsync(at.Tickets);
-            if (!troubles.HasLasted(answers.Began, Trouble.Flushing))
-                answers.CheckCount(query, count);
+            answers.CheckCount(query, count);
         });
 
     private async Task ScanAsync(Instance at, Query query, ScanOptions options, bool isInTransaction) => await calls.TryAsync(
@@ -73,6 +73,7 @@ internal sealed class Reads(Calls calls, Troubles troubles)
                 page = isInTransaction
                     ? await at.Tenant.TransactAsync(tx => query.GetPageAsync(at.Tickets.In(tx), options).AsTask())
                     : await query.GetPageAsync(at.Tickets, options);
+                Assert.InRange(page.Items.Count, 0, options.PageLimit);
                 answers.CheckList(query, page.Items, page.Continuation is null ? int.MaxValue : options.Limit);
             });
             if (page is not { Continuation: not null, Items: [.., var last] })

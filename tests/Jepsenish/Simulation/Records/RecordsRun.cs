@@ -80,7 +80,7 @@ internal sealed class RecordsRun : IWholeRun
     /// <summary>The pauses grow, so that a long round costs little more than a short one.</summary>
     private async Task CallAsync(Service service, Writes writes, Task round)
     {
-        var reads = new Reads(Calls, _troubles);
+        var reads = new Reads(Calls);
         for (var began = _model.Now; !round.IsCompleted; await SleepAsync(1, 30 + (int)((_model.Now - began) / Millisecond / 8)))
             await (Ambient.Random.OneIn(2) ? reads.DrawAsync(service.PickAny()) : writes.DrawAsync(service.PickAny()));
     }

@@ -18,7 +18,7 @@ internal enum Trouble
     /// <summary>A procedure writes or moves many records.</summary>
     BulkWrites,
 
-    /// <summary>Some partitions are empty and others not, so counts and unique indexes do not hold.</summary>
+    /// <summary>Some partitions are empty and others not.</summary>
     Flushing,
 }
 

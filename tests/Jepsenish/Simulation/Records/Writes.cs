@@ -24,7 +24,7 @@ internal sealed class Writes(Calls calls, TicketModel model, Troubles troubles, 
 
     public Task PutAsync(Instance at, string key)
     {
-        var email = !sharesEmails ? $"{key}@example.com" : troubles.HasLasted(model.Now, Trouble.Flushing) ? $"{key}@example.org" : Draws.Email();
+        var email = sharesEmails ? Draws.Email() : $"{key}@example.com";
         var ticket = Draws.Ticket(at.Release, email);
         TimeSpan? life = Ambient.Random.OneIn(5) ? TimeSpan.FromMilliseconds(Ambient.Random.Next(1, 3_000)) : null;
         var options = new WriteOptions

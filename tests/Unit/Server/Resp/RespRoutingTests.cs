@@ -168,7 +168,8 @@ public sealed class RespRoutingTests
             return key.IsEmpty ? Empty : key[0];
         }
 
-        public KeyLayout? Layout => new(1, [.. Enumerable.Repeat(new PartitionShare(0, 0), Partitions)]);
+        public KeyLayout? Layout =>
+            field?.Partitions.Count == Partitions ? field : field = new(1, [.. Enumerable.Repeat(new PartitionShare(0, 0), Partitions)]);
 
         public PartitionRoute RouteOf(ulong hash) => new((uint)hash, HasPartitions ? (uint)hash : 0u);
 

@@ -1,4 +1,6 @@
 using RaftKv.Consensus.Placement;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Redis.Execution;
 using RaftKv.Tests.Harness;
@@ -69,12 +71,43 @@ public sealed class RespSplitTests
             Assert.Matches(@" \*1 \*3 lease :\d+ :600000 # Keyspace db0:keys=61,\S+ :61 \+OK \*0$", replies);
         });
 
-    /// <summary>Steps 1 to 4 check and empty the two partitions.</summary>
+    [Fact]
+    public async Task A_flush_holds_its_lock_and_has_no_definitions_until_the_last_partition_is_empty_whichever_is_split()
+    {
+        for (var round = 0; round < 24; round++)
+        {
+            using var tenant = await SplittingTenant.CreateAsync(partitions: 2);
+            var (client, other, step, seen) = (await tenant.ConnectAsync(), await tenant.ConnectAsync(), 0, new HashSet<string>());
+            await RunAsync(client, Fill + " ~indexes/a v ~indexes/b v");
+            tenant.BeforeStep = OnStep;
+            Assert.Equal("+OK :0", await RunAsync(client, "FLUSHDB / DBSIZE"));
+            Assert.Equal([":1\r\n:0\r\n:0\r\n"], seen);
+
+            void OnStep()
+            {
+                tenant.BeforeStep = null;
+                if (CommandEnvelope.Kind(tenant.Step.Command.Span) == CommandKind.Clear)
+                    seen.Add(other.Send("EXISTS ~flush\r\nEXISTS ~indexes/a\r\nEXISTS ~indexes/b\r\n"));
+                if (step++ == round / 2)
+                    tenant.Split(round % 2);
+                tenant.BeforeStep = OnStep;
+            }
+        }
+    }
+
+    [Fact]
+    public async Task A_flush_goes_on_without_its_lock()
+    {
+        using var tenant = await SplittingTenant.CreateAsync(partitions: 2);
+        Assert.Equal("+OK +OK :0", await RunAsync(await tenant.ConnectAsync(), Fill + " ~flush mine / FLUSHDB / DBSIZE"));
+    }
+
+    /// <summary>Steps 1 to 7 check, lock and empty the two partitions.</summary>
     [Theory]
     [InlineData(0)]
-    [InlineData(6)]
-    [InlineData(7)]
-    [InlineData(8)]
+    [InlineData(9)]
+    [InlineData(10)]
+    [InlineData(11)]
     public async Task A_flush_ends_the_indexes_that_have_appeared_meanwhile(int splitStep)
     {
         using var tenant = await SplittingTenant.CreateAsync(partitions: 2);
@@ -86,7 +119,7 @@ public sealed class RespSplitTests
         void OnStep()
         {
             tenant.BeforeStep = null;
-            if (++step == 5)
+            if (++step == 8)
                 builder.Send($"MSET record v {string.Join(' ', Keys.Select(key => $"~indexes/{key} v"))}\r\n");
             else if (step == splitStep)
                 tenant.Split();
