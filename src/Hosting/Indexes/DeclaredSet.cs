@@ -14,8 +14,10 @@ internal sealed record WantedIndex(IndexDefinition Definition, RecordShape Shape
     {
         var index = stored.Find(Definition.Name);
         var id = index?.Id ?? Definition.Id;
-        var isDropped = index is not null ? !index.Matches(Definition) : IsDropped
-            || (id < stored.NextId && !stored.IsAbandoned(Definition.Name) && !stored.Indexes.Select(static other => other.Id).Contains(id));
+        // Another index can get an id that was taken back, and then be dropped.
+        if (index is null && (id >= stored.NextId || stored.Indexes.Select(static other => other.Id).Contains(id)))
+            id = uint.MaxValue;
+        var isDropped = index is not null ? !index.Matches(Definition) : IsDropped || (id < stored.NextId && !stored.IsAbandoned(Definition.Name));
         return id == Definition.Id && isDropped == IsDropped ? this : this with { Definition = Definition with { Id = id }, IsDropped = isDropped };
     }
 }
@@ -101,5 +103,5 @@ internal sealed record DeclaredSet(
     }
 
     private bool IsDone(StoredIndexes stored, IndexDefinition wanted) => stored.Find(wanted.Name) is { IsReady: true } index
-        && index.Matches(wanted) && Shape.ViewOf(index).State == CheckState.Passed && stored.Find(wanted.Name + IndexBuilder.SuccessorSuffix) is null;
+        && index.Matches(wanted) && index.IsSettledFor(Shape) && stored.Find(wanted.Name + IndexBuilder.SuccessorSuffix) is null;
 }

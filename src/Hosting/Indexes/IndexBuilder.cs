@@ -27,8 +27,9 @@ internal sealed class IndexBuilder(RecordStore store, CancellationToken cancella
         if (known.Stored.Find(wanted.Name + SuccessorSuffix)?.Matches(wanted) == true && known.Stored.Find(wanted.Name) is { } old)
             return await ReplaceAsync(old, wanted, progress).ConfigureAwait(false);
         var index = await BuildAsync(known, wanted, progress).ConfigureAwait(false);
-        var mismatch = await store.CheckAsync(index, cancellationToken).ConfigureAwait(false);
-        return mismatch is null ? index
+        if (index.IsSettledFor(store.Shape) || await store.CheckAsync(index, cancellationToken).ConfigureAwait(false) is not { } mismatch)
+            return index;
+        return (await ReadAsync().ConfigureAwait(false)).Stored.FindSame(index)?.IsSettledFor(store.Shape) == true ? index
             : index.CanYieldTo(wanted) ? await ReplaceAsync(index, wanted, progress).ConfigureAwait(false)
             : throw new IndexNotReadyException(Keys.Prefix, wanted.Name, mismatch);
     }

@@ -12,6 +12,9 @@ internal enum CheckState
     /// <summary>The first comparison of an index of version 0.5 is under way. The index answers until a mismatch is found.</summary>
     Presumed = 1,
     Passed = 2,
+
+    /// <summary>Some records lack a property and are indexed as null, but read as its default. The index answers for the other values.</summary>
+    Partial = 3,
 }
 
 /// <summary>How a type reads an indexed property. Persisted as JSON.</summary>
@@ -21,6 +24,10 @@ internal sealed record FieldForm(string Changes, bool MayBeMissing)
 {
     /// <summary>The changes of a type that lacks the property.</summary>
     public const string Absent = "absent";
+
+    /// <summary>True if the type has another default than the index.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool HasOtherDefault { get; init; }
 
     /// <summary>True if no record can read as another value than the index gives it.</summary>
     public bool TakesAll() => MayBeMissing && Changes is "" or Absent;

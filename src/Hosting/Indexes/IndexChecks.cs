@@ -23,13 +23,17 @@ internal static class IndexChecks
         catch (RaftKvException e) when (Obstacles.Of(e) is Obstacle.Full or Obstacle.Denied)
         {
             // A full tenant and a token that only reads still need their indexes.
-            var mismatch = await store.FindMismatchAsync(steps, index, repairsCase: false, cancellationToken).ConfigureAwait(false);
+            var (state, mismatch) = await store.CompareAsync(steps, index, repairsCase: false, cancellationToken).ConfigureAwait(false);
             // The result lives in the cached definitions, which a caller that stops waiting removes.
             var known = await store.ReadIndexesAsync(default, cancellationToken).ConfigureAwait(false);
-            shape.ViewOf(known.Stored.FindSame(index) ?? index).State = mismatch is null ? CheckState.Passed : CheckState.Pending;
+            shape.ViewOf(known.Stored.FindSame(index) ?? index).State = state;
             return mismatch;
         }
     }
+
+    /// <summary>True if an index needs no further work. A rebuild would make duplicates of the records that lack a unique property.</summary>
+    public static bool IsSettledFor(this IndexDefinition index, RecordShape? shape) =>
+        (shape?.ViewOf(index).State, index.Unique) is (null or CheckState.Passed, _) or (CheckState.Partial, true);
 
     /// <summary>Refuses a record that its own type would not find, and returns the definitions without the checks that the record ends.</summary>
     /// <exception cref="InvalidOperationException">An index would have another value than the record reads as.</exception>
@@ -76,8 +80,9 @@ internal static class IndexChecks
             var begun = await ChangeAsync((view, revision) => view.Check ?? view.CreateCheck(revision, view.State)).ConfigureAwait(false);
             if (begun is null or { State: CheckState.Passed })
                 return null;
-            var mismatch = await store.FindMismatchAsync(steps, index, index.IgnoreCase && !index.IsFolded, cancellationToken).ConfigureAwait(false);
-            var result = begun with { State = mismatch is null ? CheckState.Passed : CheckState.Pending };
+            var (state, mismatch) = await store.CompareAsync(steps, index, index.IgnoreCase && !index.IsFolded, cancellationToken)
+                .ConfigureAwait(false);
+            var result = begun with { State = state };
             var ended = await ChangeAsync((view, _) => view.Check?.Since == begun.Since && view.State != CheckState.Passed ? result : view.Check)
                 .ConfigureAwait(false);
             if (ended?.State == CheckState.Passed)
@@ -95,7 +100,7 @@ internal static class IndexChecks
                 return null;
             var view = shape.ViewOf(current);
             var next = change(view, known.Entry!.Value.Revision);
-            if (view.Check is not null && next?.State == CheckState.Passed)
+            if (view.Check is not null && next?.State is CheckState.Passed or CheckState.Partial)
                 current = current with { IsFolded = current.IgnoreCase };
             if (next?.State != view.Check?.State)
                 transaction.Put(store.Keys.Definitions, known.Stored.With(Replace(current, view.Check, next)).ToBytes());
@@ -115,26 +120,34 @@ internal static class IndexChecks
         return kept.Length == index.Checks!.Length ? stored : stored.With(index with { Checks = kept });
     }
 
-    private static async Task<string?> FindMismatchAsync(
+    private static async Task<(CheckState State, string? Mismatch)> CompareAsync(
         this RecordStore store, IndexSteps steps, IndexDefinition index, bool repairsCase, CancellationToken cancellationToken)
     {
-        var (view, needsRepair) = (store.Shape!.ViewOf(index), false);
+        var (view, needsRepair, mismatch) = (store.Shape!.ViewOf(index), false, default(string));
         if (view.MisreadField is { } misread)
-            return $"takes '{misread}' for a number, but its converter writes text: call RebuildIndexAsync";
+            return (CheckState.Pending, $"takes '{misread}' for a number, but its converter writes text: call RebuildIndexAsync");
         await foreach (var (key, record) in steps.ReadRecordsAsync().ConfigureAwait(false))
         {
             if (view.FindMismatch(record.Value) is { } field)
-                return $"would miss records such as '{PrintableText.OfKey(key.Span)}', whose '{field}' the type {store.Shape.Type.Type.Name} reads "
-                    + "as another value than is stored: call RewriteAsync, or RebuildIndexAsync if the property has a new default. "
-                    + "A set with a declared rewrite recovers by itself, once no old instance or import writes that form";
+            {
+                if (view.FindMismatch(record.Value, allowsDefaults: true) is { } other)
+                    return (CheckState.Pending, store.DescribeMismatch(key, other));
+                mismatch ??= store.DescribeMismatch(key, field);
+            }
+
             // Version 0.5 has folded the case of letters by the tables of its runtime.
             needsRepair = needsRepair || (repairsCase && HasOtherThanAscii(index, record.Value));
         }
 
         if (needsRepair)
             await new RecordStore(store.Client, store.Keys.Prefix).VerifyAsync(repair: true, cancellationToken).ConfigureAwait(false);
-        return null;
+        return (mismatch is null ? CheckState.Passed : CheckState.Partial, mismatch);
     }
+
+    private static string DescribeMismatch(this RecordStore store, ReadOnlyMemory<byte> key, IndexField field) =>
+        $"would miss records such as '{PrintableText.OfKey(key.Span)}', whose '{field}' the type {store.Shape!.Type.Type.Name} reads "
+        + "as another value than is stored: call RewriteAsync, or RebuildIndexAsync if the property has a new default. "
+        + "A set with a declared rewrite recovers by itself, once no old instance or import writes that form";
 
     private static bool HasOtherThanAscii(IndexDefinition index, ReadOnlyMemory<byte> record) => PropertyProbe.Try(() =>
     {

@@ -55,10 +55,14 @@ internal sealed record IndexDefinition(uint Id, string Name, IndexField[] Fields
     public bool CanYieldTo(IndexDefinition wanted)
     {
         var isUnused = Checks?.Any(check => check.State == CheckState.Passed) != true;
-        return Fields.Zip(wanted.Fields, (own, other) => (own.Omitted is null && other.Omitted is not null) || (!own.AnyCase && other.AnyCase)
+        return Fields.Index().Any(pair => pair.Item.Omitted is null && wanted.Fields[pair.Index].Omitted is not null && !ReadsAsNull(pair.Index))
+            || Fields.Zip(wanted.Fields, Yields).Contains(true);
+
+        bool ReadsAsNull(int field) => Checks?.Any(check => check.Forms[field] is { MayBeMissing: true, Changes: not FieldForm.Absent }) == true;
+
+        bool Yields(IndexField own, IndexField other) => (!own.AnyCase && other.AnyCase)
             || (own.Kind, other.Kind) is (FieldKind.Number, FieldKind.Other)
-            || (isUnused && (own.Kind, own.AnyCase, own.Omitted?.GetRawText()) != (other.Kind, other.AnyCase, other.Omitted?.GetRawText())))
-            .Contains(true);
+            || (isUnused && (own.Kind, own.AnyCase, own.Omitted?.GetRawText()) != (other.Kind, other.AnyCase, other.Omitted?.GetRawText()));
     }
 
     /// <summary>Writes the values of a record, with one element for its list. Returns true if no other record may have them.</summary>

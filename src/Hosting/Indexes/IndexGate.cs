@@ -10,8 +10,9 @@ internal static class IndexGate
 
     /// <summary>Returns an index that can answer the store's type.</summary>
     /// <exception cref="IndexNotReadyException">It cannot. If a job can change that, the transaction waits for it and runs again.</exception>
-    public static IndexDefinition Require(this RecordStore store, StoredIndexes stored, string name, TenantTransaction? transaction)
+    public static IndexDefinition Require(this RecordStore store, StoredIndexes stored, IndexQuery query, TenantTransaction? transaction)
     {
+        var name = query.Name;
         var (index, wanted) = (stored.Find(name), store.Shape is null ? null : store.Declared?.Find(name));
         if (wanted is not null && !(index is { IsReady: true } && index.Matches(wanted.Definition)))
             throw store.Postpone(transaction, name, wanted);
@@ -20,9 +21,9 @@ internal static class IndexGate
         if (!index.IsReady)
             throw new IndexNotReadyException(store.Keys.Prefix, name, "is not built yet: AddIndexAsync continues the build");
         var state = store.Shape?.ViewOf(index).State ?? CheckState.Passed;
-        if (state == CheckState.Passed)
+        if (state == CheckState.Passed || (state == CheckState.Partial && query.Avoids(index, store.Shape!.ViewOf(index).UnknownDefaults)))
             return index;
-        var own = wanted?.Shape == store.Shape ? wanted : null;
+        var own = wanted?.Shape == store.Shape && !index.IsSettledFor(store.Shape) ? wanted : null;
         if (state != CheckState.Presumed || !store.Schemas.Jobs.HasAwaitedFirstCheck(store, name))
             throw store.Postpone(transaction, name, own, isBrief: state == CheckState.Presumed);
         // An outage can have ended the first check. A restore or version 0.5 can have removed its result.

@@ -17,7 +17,7 @@ internal readonly record struct IndexQuery(string Name, IndexRange Range, JsonTy
     /// <exception cref="ArgumentException">The values or the continuation do not fit the index.</exception>
     public EntryRanges Resolve(RecordStore store, StoredIndexes stored, ScanOptions options, TenantTransaction? transaction)
     {
-        var (keys, index) = (store.Keys, store.Require(stored, Name, transaction));
+        var (keys, index) = (store.Keys, store.Require(stored, this, transaction));
         var values = Range.Values ?? [];
         if (values.Length + (Range.HasBound ? 1 : 0) > index.Fields.Length)
             throw new ArgumentException($"The range limits more properties than the {index.Fields.Length} of the index {Name}. "
@@ -48,6 +48,34 @@ internal readonly record struct IndexQuery(string Name, IndexRange Range, JsonTy
         {
             return null;
         }
+    }
+
+    /// <summary>True if it does not matter that some records are indexed as null in place of these values of the fields.</summary>
+    public bool Avoids(IndexDefinition index, JsonElement?[] defaults)
+    {
+        var avoids = Array.Exists(defaults, value => value is not null);
+        for (var field = 0; avoids && field < defaults.Length; field++)
+            avoids = defaults[field] is not { } value || Avoids(index, field, value);
+        return avoids;
+    }
+
+    private bool Avoids(IndexDefinition index, int at, JsonElement avoided)
+    {
+        var (values, field) = (Range.Values ?? [], index.Fields[at]);
+        using PooledBuffer encoded = new(), given = new();
+        OrderedValues.Write(encoded, avoided, field.Kind, index.IgnoreCase);
+        // Without a limit, the records are only listed first. A unique index has no other place for them.
+        if (at >= values.Length)
+            return at == values.Length && Range.HasBound ? !Bounds(index, field).Contains(encoded.Span) : index.Unique;
+        foreach (var value in values[at] is IndexRange.Choice choice ? choice.Values : values.AsSpan(at, 1))
+        {
+            given.Clear();
+            if (Write(given, index, field, value, isBound: false) == ValueTag.Null ? !(index.Unique && Range.IsLookup)
+                : given.Span.SequenceEqual(encoded.Span))
+                return false;
+        }
+
+        return true;
     }
 
     /// <summary>Adds a branch for each combination of the values from a property on. Returns true if one of the values is null.</summary>

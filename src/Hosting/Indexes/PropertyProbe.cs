@@ -47,9 +47,14 @@ internal sealed class PropertyProbe
     public JsonElement[] SafeValues { get; }
 
     /// <summary>Returns how the type reads the values of a stored field.</summary>
-    public FieldForm FormOf(IndexField stored) => new(
-        Misreads(stored) ? "kind" : _changes,
-        _hasFixedDefault && stored.AnyCase == Field.AnyCase && stored.Encode(stored.Omitted ?? default) == stored.Encode(Field.Omitted ?? default));
+    public FieldForm FormOf(IndexField stored)
+    {
+        var isSame = stored.AnyCase == Field.AnyCase && stored.Encode(stored.Omitted ?? default) == stored.Encode(Field.Omitted ?? default);
+        return new(Misreads(stored) ? "kind" : _changes, _hasFixedDefault && isSame) { HasOtherDefault = !isSame };
+    }
+
+    /// <summary>Returns the value of a missing property, if it is always the same and a stored field takes it for null.</summary>
+    public JsonElement? FindUnknownDefault(IndexField stored) => _hasFixedDefault && stored.Omitted is null ? Field.Omitted : null;
 
     /// <summary>True if a stored field takes this property's texts for numbers, such as the hexadecimal 1e0 for 1.</summary>
     public bool Misreads(IndexField stored) => stored.Kind == FieldKind.Number && Field.Kind != KindOf(Path.Steps[^1].Type);

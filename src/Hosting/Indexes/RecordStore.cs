@@ -84,7 +84,7 @@ internal sealed class RecordStore(TenantClient client, string prefix, bool share
         {
             var head = Keys.HeadOf(index.Id);
             var build = await client.GetAsync(head, default(ReadOptions), cancellationToken).ConfigureAwait(false);
-            var isReady = index.IsReady && Shape?.ViewOf(index).Check?.State != CheckState.Pending;
+            var isReady = index.IsReady && (Shape?.ViewOf(index).Check?.State is null or CheckState.Presumed || index.IsSettledFor(Shape));
             descriptions.Add((index with { IsReady = isReady }).Describe(Keys.Prefix, BuildState.Read(head, build)));
         }
 

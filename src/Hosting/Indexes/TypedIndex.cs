@@ -19,6 +19,7 @@ internal sealed class TypedIndex
         var all = Array.ConvertAll(index.Fields, field => (Field: field, Property: shape.FindProperty(field.Path)));
         _known = [.. all.Where(pair => pair.Property is not null).Select(pair => (pair.Field, pair.Property!))];
         Forms = Array.ConvertAll(all, pair => pair.Property?.FormOf(pair.Field) ?? Unknown);
+        UnknownDefaults = Array.ConvertAll(all, pair => pair.Property?.FindUnknownDefault(pair.Field));
         Check = index.Checks?.FirstOrDefault(check => check.Forms.SequenceEqual(Forms));
         State = _known.Length == 0 && Check is null ? CheckState.Passed
             : index.Checks is null ? CheckState.Presumed : Check?.State ?? CheckState.Pending;
@@ -28,6 +29,9 @@ internal sealed class TypedIndex
     }
 
     public FieldForm[] Forms { get; }
+
+    /// <summary>For each field, the default that the index takes for null; null if there is none.</summary>
+    public JsonElement?[] UnknownDefaults { get; }
 
     /// <summary>The stored comparison for this type; null if there is none.</summary>
     public IndexCheck? Check { get; }
@@ -51,12 +55,15 @@ internal sealed class TypedIndex
     }
 
     /// <summary>Returns a field that reads as another value than the index gives it. A record that cannot be read has none.</summary>
-    public IndexField? FindMismatch(ReadOnlyMemory<byte> record) => PropertyProbe.Try(() =>
+    public IndexField? FindMismatch(ReadOnlyMemory<byte> record, bool allowsDefaults = false) => PropertyProbe.Try(() =>
     {
         var value = JsonSerializer.Deserialize(record.Span, _shape.Type);
         using var json = RecordKeys.TryParse(record)!;
-        return Array.Find(_known, pair => !Encode(pair.Field, pair.Field.ValuesIn(json.RootElement)).ToHashSet()
+        return Array.Find(_known, pair => !Encode(pair.Field, Complete(pair.Field, pair.Property).ValuesIn(json.RootElement)).ToHashSet()
             .SetEquals(Encode(pair.Field, pair.Property.Path.ValuesIn(value)))).Field;
+
+        IndexField Complete(IndexField field, PropertyProbe property) =>
+            allowsDefaults && property.FindUnknownDefault(field) is { } omitted ? field with { Omitted = omitted } : field;
     });
 
     private IEnumerable<string> Encode(IndexField field, IEnumerable<JsonElement> values) =>

@@ -243,6 +243,67 @@ public class ChangedTypeTests
         await next.PutAsync("2", new(null));
         Assert.Equal("1 2", await KeysAsync(next, [null]));
         await Assert.ThrowsAsync<IndexNotReadyException>(() => KeysAsync(old, 0));
+        await old.AddIndexAsync("n", ["Value"], new() { Unique = true });
+        Assert.Equal("1 2", await KeysAsync(next, [null]));
+    }
+
+    [Fact]
+    public async Task A_new_default_does_not_take_an_index_from_a_type_that_reads_null()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        var (old, next) = (Open<Box<int?>>(t.RemoteTenant, Sparse), Open<Box<int>>(t.Tenant));
+        await old.AddIndexAsync("n", ["Value"]);
+        await old.PutAsync("1", new(null));
+        await Assert.ThrowsAsync<IndexNotReadyException>(() => next.AddIndexAsync("n", ["Value"]));
+        await Assert.ThrowsAsync<IndexNotReadyException>(() => KeysAsync(next));
+        Assert.Equal("1", await KeysAsync(old, [null]));
+    }
+
+    [Fact]
+    public async Task A_changed_default_inside_a_default_object_is_noticed()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await t.Tenant.PutAsync("p/1", """{"value":{}}""");
+        await Open<Filled<Place>>(t.Tenant).AddIndexAsync("n", ["Value.City"]);
+        var next = Open<Filled<Capital>>(t.RemoteTenant);
+        await Assert.ThrowsAsync<IndexNotReadyException>(() => KeysAsync(next, "Oslo"));
+        await next.RebuildIndexAsync("n");
+        Assert.Equal("1", await KeysAsync(next, "Oslo"));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_unique_index_of_the_last_release_keeps_working_beside_records_without_its_property(bool isDeclared)
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await DefineAsReleasedAsync(t.Tenant, "rank", FieldKind.Number, ignoreCase: "false", unique: "true");
+        await Open<First>(t.Tenant).PutAsync("1", new("a"));
+        await Open<First>(t.Tenant).PutAsync("2", new("bb"));
+        var (next, unique) = (Open<Second>(t.Tenant), new IndexOptions { Unique = true });
+        using var declared = isDeclared ? t.Node.Tenants.DeclareRecords("p/", TypeOf<Second>(), set => set.Index("n", unique, r => r.Rank)) : null;
+        await next.AddIndexAsync("n", ["Rank"], unique);
+        await next.PutAsync("3", new(Rank: 7) { Name = "seventh" });
+        await Assert.ThrowsAsync<DuplicateValueException>(async () => await next.PutAsync("4", new(Rank: 7) { Name = "" }));
+        Assert.Equal(("3", "1 2 3"), (await KeysAsync(next, 7), await KeysAsync(next)));
+        Assert.Equal(1, await next.CountAsync("n", IndexRange.All.From(4)));
+        foreach (var range in new[] { IndexRange.Of(null), IndexRange.AnyOf(7, 3), IndexRange.All.From(3) })
+        {
+            var refusal = await Assert.ThrowsAsync<IndexNotReadyException>(async () => await next.CountAsync("n", range));
+            Assert.Contains("p/1", refusal.Message, StringComparison.Ordinal);
+        }
+
+        await next.RewriteAsync(1, record => record with { Rank = record.Name.Length });
+        Assert.Equal("", await KeysAsync(next, 3));
+    }
+
+    [Fact]
+    public void An_added_index_is_not_dropped_by_another_one_that_gets_its_id_after_a_restore()
+    {
+        var shape = RecordShape.Of(TypeOf<First>());
+        var added = new WantedIndex(IndexDefinition.Create("b", [shape.FieldOf(["name"])], new() { Unique = true }) with { Id = 2 }, shape);
+        Assert.True(added.Follow(new(1, 3, [])).IsDropped);
+        Assert.False(added.Follow(new(1, 1, [])).Follow(new(1, 3, [])).IsDropped);
     }
 
     [Fact]
@@ -284,10 +345,11 @@ public class ChangedTypeTests
     private static async Task<string> KeysAsync<T>(RecordSet<T> set, params object?[] values) =>
         string.Join(' ', await set.ScanAsync("n", IndexRange.Of(values)).Select(record => record.Key).ToListAsync());
 
-    private static async Task DefineAsReleasedAsync(Tenant tenant, string name, FieldKind kind, string ignoreCase = "true") =>
+    private static async Task DefineAsReleasedAsync(
+        Tenant tenant, string name, FieldKind kind, string ignoreCase = "true", string unique = "false") =>
         await tenant.PutAsync("~indexes/p/", $$"""
             {"version":1,"nextId":2,"indexes":[{"id":1,"name":"n","fields":[{"path":["{{name}}"],"kind":{{(int)kind}},"anyCase":true,"omitted":null}],
-            "unique":false,"ignoreCase":{{ignoreCase}},"isReady":true}]}
+            "unique":{{unique}},"ignoreCase":{{ignoreCase}},"isReady":true}]}
             """);
 
     private sealed record First(string Name, Shade Shade = Shade.Red);
@@ -321,6 +383,17 @@ public class ChangedTypeTests
     private sealed class Place
     {
         public string? City { get; set; }
+    }
+
+    private sealed class Capital
+    {
+        public string? City { get; set; } = "Oslo";
+    }
+
+    private sealed class Filled<T>
+        where T : new()
+    {
+        public T Value { get; set; } = new();
     }
 
     private sealed record Box<T>(T Value);
