@@ -1,9 +1,14 @@
+using RaftKv.Consensus.Tenants;
+
 namespace RaftKv.Hosting.Requests;
 
 /// <summary>Makes work of several pages slow down at the quota of operations. Only its first page is refused.</summary>
 /// <remarks>Invariant: a later page counts in the quota like any request (<c>QuotaPacingTests</c>).</remarks>
 internal static class QuotaPages
 {
+    /// <summary>About the operations of the costliest page, a write of an import.</summary>
+    private const double PageOperations = 2_048;
+
     /// <summary>A quota saves the operations of a second, so a shorter pause wastes none.</summary>
     private static readonly TimeSpan LongestPause = TimeSpan.FromMilliseconds(500);
 
@@ -40,6 +45,34 @@ internal static class QuotaPages
             }
         }
         while (limit is not null || clock.GetElapsedTime(began) + longest < patience);
-        return await QuotaAdmission.OverdrawAsync(send).ConfigureAwait(false);
+        return await client.SendOverdueAsync(send, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Returns the tenant's quota of operations; 0 for none. A client without data must ask for it.</summary>
+    public static async ValueTask<long> ReadOperationsPerSecondAsync(this TenantClient client, CancellationToken cancellationToken) =>
+        (client is { Context.IsRemote: true, Name: { } name }
+            ? (await new Catalogue(client.Executor, client.Timeout).ReadAsync(TenantRecord.KeyOf(name), TenantRecord.Read, cancellationToken)
+                .ConfigureAwait(false))?.Record.MaxOperationsPerSecond
+            : client.Limiter?.OperationsPerSecond) ?? 0;
+
+    /// <summary>Debt has a limit, and a tenant's token gets none. The page then waits until the previous one must have been paid for.</summary>
+    private static async ValueTask<T> SendOverdueAsync<T>(this TenantClient client, Func<ValueTask<T>> send, CancellationToken cancellationToken)
+    {
+        var (clock, began) = (client.Clock, client.Clock.GetTimestamp());
+        for (long? quota = null; ;)
+        {
+            try
+            {
+                return await QuotaAdmission.OverdrawAsync(send).ConfigureAwait(false);
+            }
+            catch (QuotaExceededException e) when (Obstacles.Of(e) == Obstacle.Throttled)
+            {
+                quota ??= await client.ReadOperationsPerSecondAsync(cancellationToken).ConfigureAwait(false);
+                if (clock.GetElapsedTime(began).TotalSeconds > PageOperations / Math.Max(1, quota.Value))
+                    throw;
+            }
+
+            await clock.DelayAsync(LongestPause, cancellationToken).ConfigureAwait(false);
+        }
     }
 }

@@ -196,6 +196,29 @@ public sealed class QuotaPacingTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_deletion_outlasts_the_request_timeout_at_a_small_quota()
+    {
+        await Hosting.RangeTests.FillAsync(await CreateAsync("node"), "k", 600);
+        var token = await Node.Tenants.CreateTokenAsync("a");
+        var tenant = _cluster.CreateClient(o => (o.Tenant, o.Token, o.RequestTimeout) = ("a", token, TimeSpan.FromSeconds(2))).Tenant;
+        await LimitAsync(10);
+        Assert.Equal(600, await tenant.DeleteRangeAsync(KeyRange.All));
+    }
+
+    [Fact]
+    public async Task A_refused_read_of_several_groups_costs_nothing()
+    {
+        var (tenant, limiter) = (await CreateAsync("tenant", partitions: 4), await LimitAsync(100));
+        await tenant.GetAsync("a");
+        limiter.CountOperations(300);
+        var began = Ambient.Time.GetTimestamp();
+        await Assert.ThrowsAsync<QuotaExceededException>(() =>
+            tenant.TransactAsync(async tx => await tx.GetManyAsync(Enumerable.Range(0, 400).Select(i => $"r{i}"))));
+        await Wait.UntilAsync(() => limiter.IsFull);
+        Assert.InRange(Ambient.Time.GetElapsedTime(began).TotalSeconds, 2, 3.5);
+    }
+
+    [Fact]
     public async Task Beyond_their_pace_peeks_wait_and_empty_takes_count()
     {
         var queue = (await CreateAsync("tenant")).Queue("q").Stored;

@@ -56,6 +56,9 @@ internal sealed class Participant(uint group, IReadOnlyList<TransactionPart> par
     /// <summary>True for each read of a read-only transaction but the first.</summary>
     public bool IsLaterRead { get; set; }
 
+    /// <summary>The first read of the pass, unless this is it. After its refusal, the others are of no use.</summary>
+    public Participant? FirstRead { get; set; }
+
     /// <summary>
     /// False for one read of each group, which pays for its keys. For all groups but the first, that is the read of the second pass: until then, the
     /// quota can refuse the transaction.

@@ -336,6 +336,7 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
             participant.Command.Clear();
             participant.TryAddResultBytes = TryAddResultBytes;
             participant.AsksFirst = caller.NeedsResultLength && _passes == 1;
+            participant.FirstRead = participant == _participants[0] ? null : _participants[0];
             participant.IsLaterRead = _passes > 1 || participant != _participants[0];
             participant.IsFreeRead = _passes != (participant == _participants[0] ? 1 : 2);
             _hasEstimates |= participant.AsksFirst;

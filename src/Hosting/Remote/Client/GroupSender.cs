@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Consensus.Transport;
 
 namespace RaftKv.Hosting.Remote;
@@ -107,7 +108,8 @@ internal sealed class GroupSender
             queue?.Window.OnAnswer(request.Operation.Command.Length, answer.Body.Length, now - request.SentAt);
         if (queue?.Session is { } session)
             session.OnAnswer(request, answer, now);
-        else if (answer.Status != OperationStatus.Deferred || request.Operation is NodeCall { Type: RequestType.Transaction })
+        else if (answer.Status != OperationStatus.Deferred || request.Operation is NodeCall { Type: RequestType.Transaction }
+            || (request.Operation is Participant { FirstRead: { } first } && first.IsRefusedAs(RefusalKind.Quota)))
             Gate.End(request, answer);
         else
             request.MayHaveEffect = false;
