@@ -82,7 +82,7 @@ internal sealed class DirectIndexReader(RecordStore store, IndexQuery query)
             var isSure = unsure is null || options.Consistency == ReadConsistency.Stale || (isShort && found == 0 && spare == MaxSpareEntries);
             var repeats = !isSure || (isShort && canGrow);
             if (expired is not null && !ReadsOnce && (!repeats || used > ShortRead))
-                await (_stale ??= new()).TryDeleteAsync(parts.Client, expired, left, cancellationToken).ConfigureAwait(false);
+                await (_stale ??= new()).TryDeleteAsync(parts.Client, expired, parts.Left, cancellationToken).ConfigureAwait(false);
             if (repeats)
             {
                 // A longer read replaces this one. A read of only the rest would miss or repeat a record that has moved meanwhile.

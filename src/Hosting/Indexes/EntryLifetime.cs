@@ -59,7 +59,8 @@ internal static class EntryLifetime
     /// <summary>True if a repair should give an entry another expiry.</summary>
     public static bool HasUnfitExpiry(this RecordStore store, Entry entry, Entry record) => record.IsLeased
         ? !entry.IsLeased && entry.ExpiresAt is null
-        : entry.ExpiresAt.HasValue != record.ExpiresAt.HasValue || (!store.IsInOnePartition() && entry.ExpiresAt - record.ExpiresAt < Margin / 2);
+        : entry.ExpiresAt.HasValue != record.ExpiresAt.HasValue || (!store.IsInOnePartition() && entry.ExpiresAt - record.ExpiresAt < Margin / 2)
+            || (entry.ExpiresAt - record.ExpiresAt)?.TotalSeconds > ExcessSecondsOf(entry) + 2;
 
     /// <summary>Returns a test that is true for each entry that can be without its record within a time from now.</summary>
     public static Func<Entry, bool> MayOutliveRecord(this RecordStore store, TimeSpan within)

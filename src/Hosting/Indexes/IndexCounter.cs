@@ -11,12 +11,16 @@ internal sealed class IndexCounter(RecordStore store, IndexQuery query, ReadOpti
     /// <summary>A transaction can read so many entries, and those that are added meanwhile.</summary>
     private const int MaxOfOneMoment = 40_000;
 
+    /// <summary>Even a small quota of operations allows reading the records of so many entries at once.</summary>
+    private const int FewEntries = 100;
+
     /// <summary>A request that times out knows the cause, so it may fail first.</summary>
     private static readonly TimeSpan Grace = TimeSpan.FromMilliseconds(100);
 
     private static readonly TimeSpan LongestTimer = TimeSpan.FromDays(49);
 
     private readonly TenantClient _client = store.Client.AdmitOnce(options.Timeout);
+    private readonly TenantClient _paced = store.Client.Pin();
     private readonly long _began = store.Client.Clock.GetTimestamp();
     private CancellationToken _token;
 
@@ -80,13 +84,15 @@ internal sealed class IndexCounter(RecordStore store, IndexQuery query, ReadOpti
         var time = isLasting ? Left : ((Left ?? _client.Timeout) / 2) + TimeSpan.FromTicks(1);
         try
         {
+            // A transaction cannot wait long for the quota, so it reads at most the records of a second.
+            var quota = isLasting || entries <= FewEntries ? 0 : await _client.ReadOperationsPerSecondAsync(_token).ConfigureAwait(false);
             if (needsOneMoment)
-                return await ReadAtOneMomentAsync(tx => new TransactionIndexReader(store, query, tx).CountAsync().AsTask(), time)
+                return await ReadAtOneMomentAsync(tx => new TransactionIndexReader(store, query, tx).CountAsync(quota).AsTask(), time)
                     .ConfigureAwait(false);
         }
         catch (LimitExceededException)
         {
-            // The entries or their records are too long for one transaction.
+            // The entries or their records are too much for one transaction.
         }
         catch (RaftKvException e) when (!isLasting && e.IsOutage())
         {
@@ -110,9 +116,10 @@ internal sealed class IndexCounter(RecordStore store, IndexQuery query, ReadOpti
         var (owners, stale) = (new ListedRecords(), new StaleEntries());
         var listing = new ScanOptions { PageSize = ScanOptions.DefaultPageSize, Timeout = Left };
         var isDoubtful = store.MayOutliveRecord(TimeSpan.Zero);
+        var part = _client.Admission is null ? listing.PageSize : FewEntries;
         foreach (var branch in ranges.Branches)
         {
-            await foreach (var page in _client.Scan(branch.Whole, listing, _token).Chunk(listing.PageSize).ConfigureAwait(false))
+            await foreach (var page in _client.Scan(branch.Whole, listing, _token).Chunk(part).ConfigureAwait(false))
             {
                 var expired = await FindExpiredAsync(ranges.Index, Array.FindAll(page, entry => isDoubtful(entry.Entry))).ConfigureAwait(false);
                 await stale.TryDeleteAsync(_client, expired, Left ?? _client.Timeout, _token).ConfigureAwait(false);
@@ -129,7 +136,8 @@ internal sealed class IndexCounter(RecordStore store, IndexQuery query, ReadOpti
         try
         {
             var owners = Array.ConvertAll(entries, entry => store.Keys.OwnerOf(entry.Entry));
-            var records = await _client.GetPlainAsync(owners, Current, _token).ConfigureAwait(false);
+            var records = await _paced.SendPageAsync(isLater: owners.Length > 0, () => _paced.GetPlainAsync(owners, Current, _token), Left, _token)
+                .ConfigureAwait(false);
             return [.. entries.Where((entry, i) => !store.Keys.IsHit(index, entry, records[i]))];
         }
         catch (LimitExceededException) when (entries.Length > 1)

@@ -16,16 +16,26 @@ internal sealed record IndexPart(
 /// <summary>Fetches entries and their records for a <see cref="DirectIndexReader"/>.</summary>
 internal sealed class IndexParts(RecordStore store, IndexQuery query, TenantClient client)
 {
+    private long _began;
+    private TimeSpan _timeout;
+
     public TenantClient Client => client;
+
+    /// <summary>The rest of the timeout of the latest read.</summary>
+    public TimeSpan Left => TimeSpan.FromTicks(Math.Max(1, (_timeout - client.Clock.GetElapsedTime(_began)).Ticks));
 
     /// <summary>Reads up to the limit of the options.</summary>
     /// <param name="options">Options of the read.</param>
     /// <param name="expected">Records to read at the moment of the entries; null for none.</param>
     /// <param name="token">Ends the read.</param>
-    public ValueTask<IndexPart> ReadAsync(ScanOptions options, ReadOnlyMemory<byte>[]? expected, CancellationToken token) =>
-        expected is null && store.Cached is { } known && query.TryResolve(store, known.Stored, options) is { } ranges && CanReadApart(ranges, options)
+    public ValueTask<IndexPart> ReadAsync(ScanOptions options, ReadOnlyMemory<byte>[]? expected, CancellationToken token)
+    {
+        (_began, _timeout) = (client.Clock.GetTimestamp(), options.Timeout ?? client.Timeout);
+        return expected is null && store.Cached is { } known && query.TryResolve(store, known.Stored, options) is { } ranges
+            && CanReadApart(ranges, options)
             ? ReadApartAsync(known, ranges, options, token)
             : ReadTogetherAsync(options, expected ?? [], token);
+    }
 
     private static RangeWindow WindowOf(EntryRanges single, Entry? entry) =>
         new(entry is { } found ? [new KeyEntry(single.Branches[0].Whole.From, found)] : [], null);
@@ -37,14 +47,13 @@ internal sealed class IndexParts(RecordStore store, IndexQuery query, TenantClie
     private async ValueTask<IndexPart> ReadApartAsync(KnownIndexes known, EntryRanges ranges, ScanOptions options, CancellationToken token)
     {
         // A lagging replica could hold a half-built index, so even a stale read asks for current keys.
-        var read = new ReadOptions { Timeout = options.Timeout };
         var found = ranges.IsSingle
-            ? WindowOf(ranges, await client.GetAsync(ranges.Branches[0].Whole.From, read, token).ConfigureAwait(false))
+            ? WindowOf(ranges, await client.GetAsync(ranges.Branches[0].Whole.From, new ReadOptions { Timeout = Left }, token).ConfigureAwait(false))
             : await TryScanAsync(ranges, options, token).ConfigureAwait(false);
         if (found is { } window)
         {
             var owners = OwnersOf(window);
-            var records = await client.GetPlainAsync([.. owners, store.Keys.Definitions], read, token).ConfigureAwait(false);
+            var records = await client.GetPlainAsync([.. owners, store.Keys.Definitions], new() { Timeout = Left }, token).ConfigureAwait(false);
             if (known.IsSame(records[^1]) && CanReadApart(ranges, options))
                 return new IndexPart(ranges, window, owners, records);
         }
@@ -55,11 +64,11 @@ internal sealed class IndexParts(RecordStore store, IndexQuery query, TenantClie
     /// <summary>Returns null if a partition has answered in pieces, as it does for long entries or from a slow disk.</summary>
     private async ValueTask<RangeWindow?> TryScanAsync(EntryRanges ranges, ScanOptions options, CancellationToken token)
     {
-        var listing = new ScanOptions { Reverse = options.Reverse, Timeout = options.Timeout, Limit = options.Limit + 1 };
+        var listing = new ScanOptions { Reverse = options.Reverse, Limit = options.Limit + 1 };
         var windows = new RangeWindow[ranges.Branches.Length];
         for (var i = 0; i < windows.Length; i++)
         {
-            var scan = client.Scan(ranges.Branches[i].Rest, listing with { PageSize = listing.Limit }, token);
+            var scan = client.Scan(ranges.Branches[i].Rest, listing with { PageSize = listing.Limit, Timeout = Left }, token);
             var page = await KeyScans.ReadPageAsync(scan, options.Limit).ConfigureAwait(false);
             if (scan.HasLaterPages && options.Consistency != ReadConsistency.Stale)
                 return null;
@@ -92,11 +101,11 @@ internal sealed class IndexParts(RecordStore store, IndexQuery query, TenantClie
             }
 
             return (found, found.Merge(windows, options.Limit), await transaction.GetPlainAsync(expected).ConfigureAwait(false));
-        }, new RequestOptions { Timeout = options.Timeout }, token).ConfigureAwait(false);
+        }, new RequestOptions { Timeout = Left }, token).ConfigureAwait(false);
         var together = expected.Zip(values).DistinctBy(pair => pair.First, KeyComparer.Instance).ToDictionary(KeyComparer.Instance);
         var owners = OwnersOf(window);
         var others = Array.FindAll(owners, owner => !together.ContainsKey(owner));
-        var later = new Queue<Entry?>(await client.GetPlainAsync(others, new() { Timeout = options.Timeout }, token).ConfigureAwait(false));
+        var later = new Queue<Entry?>(await client.GetPlainAsync(others, new() { Timeout = Left }, token).ConfigureAwait(false));
         var records = Array.ConvertAll(owners, owner => together.TryGetValue(owner, out var record) ? record : later.Dequeue());
         return new IndexPart(ranges, window, owners, records, together);
     }

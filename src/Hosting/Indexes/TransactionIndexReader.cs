@@ -52,19 +52,23 @@ internal sealed class TransactionIndexReader(RecordStore store, IndexQuery query
     }
 
     /// <summary>Counts the records. It reads only those that may have expired before their entries.</summary>
-    public async ValueTask<long> CountAsync()
+    /// <param name="maxReads">Most records to read; 0 for any number.</param>
+    public async ValueTask<long> CountAsync(long maxReads = 0)
     {
         var ranges = await ResolveAsync(default).ConfigureAwait(false);
         var (owners, isDoubtful) = (new ListedRecords(), store.MayOutliveRecord(transaction.TimeLeft));
+        var ahead = maxReads is > 0 and < ScanOptions.DefaultPageSize ? (int)maxReads : ScanOptions.DefaultPageSize;
         foreach (var branch in ranges.Branches)
         {
             var cursor = transaction.OpenCursor(branch.Rest, new() { PageSize = ScanOptions.DefaultPageSize });
             var entries = new EntryCursor(store.Keys, ranges.Index, transaction, cursor, _stale) { NeedsRecord = isDoubtful };
             while (await transaction.PeekAsync(cursor).ConfigureAwait(false) is { } key)
             {
-                if (await entries.TakeAsync(key, ScanOptions.DefaultPageSize).ConfigureAwait(false) is { } entry
+                if (await entries.TakeAsync(key, ahead).ConfigureAwait(false) is { } entry
                     && (!isDoubtful(entry) || await ReadHitAsync(ranges, key, entry).ConfigureAwait(false) is not null))
                     owners.Add(store.Keys.OwnerOf(entry));
+                if (maxReads > 0 && transaction.Reads.Count > maxReads)
+                    throw new LimitExceededException("The count needs too many records for one transaction.");
             }
 
             await transaction.TakeAsync(cursor, null).ConfigureAwait(false);

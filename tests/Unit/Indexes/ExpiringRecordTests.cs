@@ -168,6 +168,33 @@ public class ExpiringRecordTests
     }
 
     [Fact]
+    public async Task A_repair_follows_a_shortened_time_to_live()
+    {
+        await using var t = await IndexedTenant.StartAsync();
+        await t.People.PutAsync("a", new Person("a"), new() { ExpiresAfter = Month });
+        await t.Tenant.PutAsync("p/a", (await t.Tenant.GetAsync("p/a"))!.Value.Text, new() { ExpiresAfter = TimeSpan.FromSeconds(5) });
+        await t.People.VerifyIndexesAsync(repair: true);
+        Assert.True((await t.People.VerifyIndexesAsync()).IsConsistent);
+        await Wait.UntilAsync(async () => await t.People.GetAsync("a") is null);
+        Assert.Equal(0, await t.People.CountAsync("age", IndexRange.All));
+    }
+
+    [Fact]
+    public async Task A_count_that_must_read_its_records_slows_down_at_the_quota()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        var workers = t.Tenant.Records("{w}/", PersonJson.Default.Person);
+        await using var lease = await t.Tenant.CreateLeaseAsync(TimeSpan.FromHours(1), near: "{w}");
+        await Task.WhenAll(Enumerable.Range(0, 1_100).Select(i => workers.PutAsync($"{i}", new Person(null), new() { Lease = lease }).AsTask()));
+        await workers.AddIndexAsync("age", ["Age"]);
+        var client = t.Cluster.CreateClient(o => o.RequestTimeout = TimeSpan.FromSeconds(5)).Tenants.Open(IndexedTenant.Name);
+        await t.Node.Tenants.AlterAsync(IndexedTenant.Name, s => s with { MaxOperationsPerSecond = 25 });
+        await Wait.UntilAsync(() => t.Tenant.Client.Limiter is { OperationsPerSecond: 25, IsChecked: true });
+        Assert.Equal(1_100, await client.Records("{w}/", PersonJson.Default.Person).CountAsync("age", IndexRange.All));
+        Assert.InRange(t.Tenant.Client.Limiter!.Debt / 1e9, -1, 5);
+    }
+
+    [Fact]
     public async Task A_leased_record_is_not_counted_by_an_entry_that_lacks_the_lease()
     {
         await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
