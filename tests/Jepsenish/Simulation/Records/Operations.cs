@@ -30,7 +30,7 @@ internal sealed class Operations(Service service, TicketModel model, Calls calls
         LifeEvent.Fill => troubles.DuringAsync(Trouble.Full, FillAsync),
         LifeEvent.Import => ImportAsync(),
         LifeEvent.Backup => BackUpAsync(),
-        LifeEvent.Rollback => BuildAfterAsync(RollBackAsync),
+        LifeEvent.Rollback => BuildAfterAsync(() => troubles.DuringAsync(Trouble.RollingBack, RollBackAsync)),
         LifeEvent.Flush => BuildAfterAsync(FlushAsync),
         LifeEvent.Split => troubles.DuringAsync(Trouble.BulkWrites, SplitOrMoveAsync),
         _ => service.KillAsync(),

@@ -20,6 +20,7 @@ internal enum Trouble
 
     /// <summary>Some partitions are empty and others not.</summary>
     Flushing,
+    RollingBack,
 }
 
 /// <summary>Knows when each <see cref="Trouble"/> has lasted, and thus whether a failure has a cause.</summary>
@@ -53,6 +54,11 @@ internal sealed class Troubles(Scheduler scheduler)
         // A continuation ends with its index.
         ArgumentException when failure.Message.StartsWith("Continuation", StringComparison.Ordinal) => HasLasted(since, Trouble.MissingIndexes),
         TransactionConflictException => HasLasted(since, Trouble.Outage, Trouble.Throttled, Trouble.BulkWrites),
+        // A restore holds its tenant, also for a while after its node has died.
+        RestoreException when failure.Message.StartsWith("Another restore", StringComparison.Ordinal) =>
+            HasLasted(Math.Max(0, since - (30 * Second)), Trouble.Outage),
+        UnavailableException when failure.Message.Contains("is being restored from a backup; try", StringComparison.Ordinal) =>
+            HasLasted(since, Trouble.RollingBack),
         UnavailableException or OutcomeUnknownException or CutException => HasLasted(since, Trouble.Outage),
         _ => false,
     };
