@@ -9,7 +9,7 @@ internal enum CheckState
     /// <summary>The comparison is under way, or has found a mismatch.</summary>
     Pending = 0,
 
-    /// <summary>The first comparison of an index of version 0.5 is under way. The index answers until a mismatch is found.</summary>
+    /// <summary>An index of version 0.5, or a result that was not stored, awaits a comparison. The index answers until a mismatch is found.</summary>
     Presumed = 1,
     Passed = 2,
 

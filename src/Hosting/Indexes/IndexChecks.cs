@@ -1,5 +1,9 @@
 using System.Text;
 using RaftKv.Engine;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Hosting.Indexes;
@@ -9,6 +13,11 @@ namespace RaftKv.Hosting.Indexes;
 internal static class IndexChecks
 {
     private const int MaxChecks = 8, MaxWalks = 3;
+
+    /// <summary>A result that cannot be stored lasts so many times as long as its comparison, and <see cref="ShortestTrust"/> more.</summary>
+    private const int TrustPerWalk = 10;
+
+    private static readonly TimeSpan ShortestTrust = TimeSpan.FromMilliseconds(250);
 
     /// <summary>Lets a ready index answer the store's type. Returns the reason if it cannot; null also if the index is gone.</summary>
     public static async Task<string?> CheckAsync(this RecordStore store, IndexDefinition index, CancellationToken cancellationToken)
@@ -22,11 +31,15 @@ internal static class IndexChecks
         }
         catch (RaftKvException e) when (Obstacles.Of(e) is Obstacle.Full or Obstacle.Denied)
         {
-            // A full tenant and a token that only reads still need their indexes.
+            // A token that only reads, or that cannot pass a full quota, still needs its indexes.
+            var began = store.Client.Clock.GetTimestamp();
             var (state, mismatch) = await store.CompareAsync(steps, index, repairsCase: false, cancellationToken).ConfigureAwait(false);
             // The result lives in the cached definitions, which a caller that stops waiting removes.
             var known = await store.ReadIndexesAsync(default, cancellationToken).ConfigureAwait(false);
-            shape.ViewOf(known.Stored.FindSame(index) ?? index).State = state;
+            var view = shape.ViewOf(known.Stored.FindSame(index) ?? index);
+            view.State = state;
+            if (state != CheckState.Pending && !view.Forms.All(form => form.TakesAll()))
+                _ = store.EndTrustAsync(view, ShortestTrust + (TrustPerWalk * store.Client.Clock.GetElapsedTime(began)));
             return mismatch;
         }
     }
@@ -103,9 +116,25 @@ internal static class IndexChecks
             if (view.Check is not null && next?.State is CheckState.Passed or CheckState.Partial)
                 current = current with { IsFolded = current.IgnoreCase };
             if (next?.State != view.Check?.State)
-                transaction.Put(store.Keys.Definitions, known.Stored.With(Replace(current, view.Check, next)).ToBytes());
+                store.PutBeyondQuota(transaction, known.Stored.With(Replace(current, view.Check, next)));
             return next;
         }, cancellationToken));
+    }
+
+    /// <summary>No writer can end a check that is not stored, so a later read repeats the comparison.</summary>
+    private static async Task EndTrustAsync(this RecordStore store, TypedIndex view, TimeSpan after)
+    {
+        await store.Client.Clock.DelayAsync(after, store.Client.Context.Stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        view.State = view.State == CheckState.Passed ? CheckState.Presumed : CheckState.Pending;
+    }
+
+    private static void PutBeyondQuota(this RecordStore store, TenantTransaction transaction, StoredIndexes stored)
+    {
+        var bytes = stored.ToBytes();
+        TenantChecks.Value(store.Client.Limits, bytes.Length);
+        var put = CollectionCommands.Encode(into => PutCommand.Encode(into, store.Keys.Definitions, bytes));
+        store.Client.WaiveQuota(put, CommandKind.PutBeyondQuota);
+        transaction.AddQueueCommand(store.Keys.Definitions, put, identity: null);
     }
 
     private static IndexDefinition Replace(IndexDefinition index, IndexCheck? old, IndexCheck? next) =>

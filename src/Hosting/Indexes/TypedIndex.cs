@@ -36,7 +36,7 @@ internal sealed class TypedIndex
     /// <summary>The stored comparison for this type; null if there is none.</summary>
     public IndexCheck? Check { get; }
 
-    /// <summary>Set only for a result that cannot be stored. It lasts until the definitions change.</summary>
+    /// <summary>Set only for a result that cannot be stored. It lasts at most until the definitions change.</summary>
     public CheckState State { get; set; }
 
     /// <summary>True if a record that this type has written needs no comparison.</summary>

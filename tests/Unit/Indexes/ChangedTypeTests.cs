@@ -94,14 +94,21 @@ public class ChangedTypeTests
         Assert.Equal("n", Assert.Single(await next.ListIndexesAsync()).Name);
     }
 
-    [Fact]
-    public async Task A_full_tenant_answers_a_type_whose_check_it_cannot_store()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_full_tenant_answers_a_new_type_until_the_old_form_is_written(bool hasTenantToken)
     {
         await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
-        await Open<Box<int>>(t.Tenant).AddIndexAsync("n", ["Value"]);
-        await Open<Box<int>>(t.Tenant).PutAsync("1", new(7));
+        var (old, next) = (Open<Box<int>>(t.Tenant, Sparse), Open<Box<int?>>(hasTenantToken ? await SignInAsync(t) : t.RemoteTenant));
+        await old.AddIndexAsync("n", ["Value"]);
+        await old.PutAsync("1", new(7));
         await t.Node.Tenants.AlterAsync(IndexedTenant.Name, s => s with { MaxBytes = 10 });
-        Assert.Equal("1", await KeysAsync(Open<Box<int?>>(t.RemoteTenant), 7));
+        Assert.Equal("1", await KeysAsync(next, 7));
+        await old.PutAsync("1", new(0));
+        if (hasTenantToken)
+            await Wait.UntilAsync(async () => await Record.ExceptionAsync(() => KeysAsync(next, [null])) is not null);
+        await Assert.ThrowsAsync<IndexNotReadyException>(() => KeysAsync(next, [null]));
     }
 
     [Fact]
@@ -123,7 +130,7 @@ public class ChangedTypeTests
         await Open<Box<int>>(t.Tenant).AddIndexAsync("n", ["Value"]);
         await Open<Box<int>>(t.Tenant).PutAsync("1", new(7));
         await t.Node.Tenants.AlterAsync(IndexedTenant.Name, s => s with { MaxBytes = 10 });
-        var caller = new RecordStore(t.Tenant.Client, "p/");
+        var caller = new RecordStore((await SignInAsync(t)).Client, "p/");
         var resolver = new DefaultJsonTypeInfoResolver();
         resolver.Modifiers.Add(type =>
         {
@@ -335,6 +342,12 @@ public class ChangedTypeTests
         Assert.Equal("1", await KeysAsync(payments, 7, "Rome", "new"));
         await payments.AddIndexAsync("names", ["Custom.c", "Homes[].City", "Email"]);
         Assert.Equal(["custom.c", "homes[].city", "mail"], (await payments.ListIndexesAsync())[1].Properties);
+    }
+
+    private static async Task<Tenant> SignInAsync(IndexedTenant t)
+    {
+        var token = await t.Node.Tenants.CreateTokenAsync(IndexedTenant.Name);
+        return t.Cluster.CreateClient(o => (o.Tenant, o.Token) = (IndexedTenant.Name, token)).Tenant;
     }
 
     private static JsonTypeInfo<T> TypeOf<T>(JsonSerializerOptions? options = null) =>

@@ -107,8 +107,8 @@ internal sealed record CommandDefinition(CommandKind Kind, CommandTraits Traits,
         For<TCommand>(kind, traits) with { ReadKeys = ReadKey<TCommand>, EstimateCost = GetStoredLength<TCommand> };
 
     /// <summary>
-    /// Returns the same command under a kind that no quota refuses. Only singletons and schedules send these, for their few small keys: the job
-    /// that frees space must run in a full tenant. No request of a Redis or HTTP client leads to one.
+    /// Returns the same command under a kind that no quota refuses. The library sends these for its own small keys: those of
+    /// singletons and schedules, the checks of indexes, and the marks of an administrator's import.
     /// </summary>
     public CommandDefinition BeyondQuota(CommandKind kind) => this with
     {
