@@ -5,7 +5,7 @@ using RaftKv.Hosting.Backup;
 
 namespace RaftKv.Hosting.Export;
 
-/// <summary>Keeps the first elements in memory, and the others in a file that does not outlive the process.</summary>
+/// <summary>Keeps the first elements in memory, and the others in a file that does not outlive the process. Additions precede all reads.</summary>
 /// <remarks>Invariant: the file is encrypted, with a key that is never stored (<c>SpoolTests</c>).</remarks>
 /// <param name="createFile">Replaces the temporary file in tests.</param>
 internal sealed class ElementSpool(Func<Stream>? createFile = null) : IElementSpool, IDisposable
@@ -63,10 +63,6 @@ internal sealed class ElementSpool(Func<Stream>? createFile = null) : IElementSp
         if (Length + piece.Length > MaxMemory)
             _file ??= createFile?.Invoke() ?? new BufferedStream(new TemporaryFile(TemporaryFile.DirectoriesAfter(null)));
         var stream = _file ?? _memory;
-        var end = _file is null ? Length : Length - _memory.Length;
-        // Setting the position would flush the buffer.
-        if (stream.Position != end)
-            stream.Position = end;
         stream.Write(MemoryMarshal.AsBytes<int>([piece.Length]));
         stream.Write(_file is null ? piece : Encrypt(piece));
         Length = _memory.Length + (_file?.Position ?? 0);

@@ -66,7 +66,7 @@ internal sealed class ImportPart(ImportLine head)
     /// <summary>True if the last part leaves the <see cref="FinalMark"/>.</summary>
     public bool KeepsMark { get; set; }
 
-    private static ReadOnlySpan<byte> MarkPrefix => "~import/"u8;
+    public static ReadOnlySpan<byte> MarkPrefix => "~import/"u8;
 
     public static bool IsMark(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
         key.StartsWith(MarkPrefix) && value.IndexOf((byte)' ') is > 0 and var space && value.Length == space + 1 + HashDigits;

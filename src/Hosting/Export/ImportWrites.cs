@@ -3,6 +3,7 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting.Indexes;
@@ -16,7 +17,7 @@ namespace RaftKv.Hosting.Export;
 /// Stores parts of different keys, all or none, and sets their outcomes. It writes like a client, and waits for the quota of operations.
 /// Invariant: unless the import overwrites, the write of a first part requires that its key is absent (<c>ImportTests</c>).
 /// </summary>
-internal sealed class ImportWrites(TenantClient client, ImportSets sets, bool overwrites, CancellationToken cancellationToken)
+internal sealed class ImportWrites(TenantClient client, ImportSets sets, FinalMarks finalMarks, bool overwrites, CancellationToken cancellationToken)
 {
     private bool _haveSetsChanged;
 
@@ -53,6 +54,26 @@ internal sealed class ImportWrites(TenantClient client, ImportSets sets, bool ov
             deadline ??= new RetryDeadline(client.Executor, client.Timeout);
             undecided = written;
         }
+    }
+
+    /// <summary>Lists the marks of complete keys, except those of queues.</summary>
+    public async IAsyncEnumerable<FinalMark> ListMarksOfCollectionsAsync()
+    {
+        var (range, options) = (KeyRange.Prefix(ImportPart.MarkPrefix.ToArray()), default(ScanOptions));
+        do
+        {
+            var page = await PaceAsync(async () => await client.GetPageAsync(range, options, cancellationToken).ConfigureAwait(false))
+                .ConfigureAwait(false);
+            foreach (var (key, entry) in page.Items)
+            {
+                if (ImportPart.IsMark(key.Span, entry.Value.Span) && entry.Value.Span.StartsWith("all "u8)
+                    && !key.Span.EndsWith(QueueKeys.DueSuffix))
+                    yield return new(key.ToArray(), entry.Value.ToArray(), entry.ExpiresAt?.ToUnixTimeMilliseconds());
+            }
+
+            options = options with { Continuation = page.Continuation };
+        }
+        while (options.Continuation is not null);
     }
 
     public ValueTask<bool> RemoveAsync(IEnumerable<FinalMark> marks) => ChangeAsync(marks, (into, mark) => DeleteCommand.Encode(into, mark.Key));
@@ -105,7 +126,7 @@ internal sealed class ImportWrites(TenantClient client, ImportSets sets, bool ov
             {
                 var exists = results.MoveNext() && results.Current.Status != ResultStatus.NotFound;
                 var stored = part.MarkKey is not null && results.MoveNext() && results.Current.Status == ResultStatus.Ok
-                    ? results.Current.Value.ToArray() : null;
+                    ? results.Current.Value.ToArray() : finalMarks.FindRemoved(part);
                 if (!part.TryDecide(exists, stored, overwrites))
                     return false;
             }

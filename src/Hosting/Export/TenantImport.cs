@@ -37,7 +37,7 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
         catch
         {
             // A cancelled import needs its marks too. The caller hears of the first failure.
-            await _marks.PutBackAsync(database => new(clientOf(database), _sets, options.Overwrite, CancellationToken.None))
+            await _marks.PutBackAsync(database => new(clientOf(database), _sets, _marks, options.Overwrite, CancellationToken.None))
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
         }
@@ -73,7 +73,7 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
     private static bool IsFailure(Exception e) => e is not (ImportException or ObjectDisposedException)
         and (RaftKvException or InvalidDataException or IOException or JsonException or ArgumentException or InvalidOperationException);
 
-    private ImportWrites WritesOf(int database) => new(clientOf(database), _sets, options.Overwrite, cancellationToken);
+    private ImportWrites WritesOf(int database) => new(clientOf(database), _sets, _marks, options.Overwrite, cancellationToken);
 
     private async ValueTask AddAsync(LineFields fields, LineReader place)
     {
@@ -109,7 +109,7 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
         }
         catch (QuotaExceededException e) when (Obstacles.Of(e) == Obstacle.Full)
         {
-            if (!await _marks.TryMakeRoomAsync(WritesOf).ConfigureAwait(false))
+            if (!await _marks.TryMakeRoomAsync(0, WritesOf(0)).ConfigureAwait(false))
                 throw;
             await WritesOf(0).PaceAsync(BuildAsync).ConfigureAwait(false);
         }
@@ -205,7 +205,7 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
         catch (Exception e) when (IsFailure(e))
         {
             if (parts.Count == 1 && e is QuotaExceededException { Quota: not TenantQuota.Operations }
-                && await _marks.TryMakeRoomAsync(WritesOf).ConfigureAwait(false))
+                && await _marks.TryMakeRoomAsync(parts[0].Head.Database, WritesOf(parts[0].Head.Database)).ConfigureAwait(false))
                 return false;
             if (parts.Count == 1 || e is UnavailableException or OutcomeUnknownException or IndexNotReadyException)
                 throw new ImportException(writes.RefusedLine ?? parts[0].Commands[0].Line, e, _done);

@@ -257,8 +257,9 @@ public sealed class ImportTests : IAsyncLifetime
         var handled = new List<string>();
         for (var isDone = false; !isDone;)
         {
-            var failure = await Record.ExceptionAsync(() => Node.ImportAsync(lines, "small"));
-            Assert.True((isDone = failure is null) || failure is ImportException { Cause: QuotaExceededException, Done.Stored: > 0 });
+            var failure = await Record.ExceptionAsync(() => Node.ImportAsync([Line("first"), .. lines], "small"));
+            await tenant.DeleteAsync("first");
+            Assert.True((isDone = failure is null) || failure is ImportException { Cause: QuotaExceededException, Done.Stored: > 1 });
             handled.AddRange(await Node.ExportAsync("small", "l"));
             Assert.Distinct(handled);
             await tenant.DeleteRangeAsync(KeyRange.Prefix("l"));
