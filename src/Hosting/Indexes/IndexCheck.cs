@@ -29,6 +29,10 @@ internal sealed record FieldForm(string Changes, bool MayBeMissing)
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool HasOtherDefault { get; init; }
 
+    /// <summary>True if a missing property always reads as one value, which the index takes for null.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool HasUnknownDefault { get; init; }
+
     /// <summary>True if no record can read as another value than the index gives it.</summary>
     public bool TakesAll() => MayBeMissing && Changes is "" or Absent;
 }
@@ -43,12 +47,28 @@ internal sealed record IndexCheck(FieldForm[] Forms, ulong Since, CheckState Sta
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string[][]? SafeValues { get; init; }
 
+    /// <summary>True if a write since <see cref="ResetAt"/> has relied on an unknown default, so that the check is at best partial.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool HasMetDefault { get; init; }
+
+    /// <summary>Revision of the definitions at which a comparison has last cleared <see cref="HasMetDefault"/>.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public ulong ResetAt { get; init; }
+
+    public IndexCheck AfterDefault() => this with { HasMetDefault = true, State = State == CheckState.Passed ? CheckState.Partial : State };
+
+    public IndexCheck BeforeComparison(ulong revision) => HasMetDefault ? this with { HasMetDefault = false, ResetAt = revision } : this;
+
+    /// <summary>Takes the result of a comparison, which can have missed the writes since it began.</summary>
+    public IndexCheck AfterComparison(IndexCheck begun, CheckState result) => Since != begun.Since || State == CheckState.Passed ? this
+        : this with { State = result == CheckState.Passed && (HasMetDefault || ResetAt != begun.ResetAt) ? CheckState.Partial : result };
+
     /// <summary>True if the statement also holds for a record from a writer with other forms, or without a type.</summary>
-    public bool HoldsFor(IndexField[] fields, JsonElement record, FieldForm[]? writer) => fields.Index().All(pair =>
+    public bool HoldsFor(IndexField[] fields, JsonElement record, FieldForm[]? writer, bool allowsDefaults) => fields.Index().All(pair =>
     {
         var (field, form, other) = (pair.Item, Forms[pair.Index], writer?[pair.Index]);
         var isMissing = field.IsMissingIn(record);
-        return form == other || form.TakesAll() || ((form.MayBeMissing || !isMissing)
+        return form == other || form.TakesAll() || ((form.MayBeMissing || !isMissing || (allowsDefaults && form.HasUnknownDefault))
             && (form.Changes.Length == 0 || form.Changes == other?.Changes || (field.IsList ? field.ValuesIn(record).Length == 0 : isMissing)
                 || HasSafeValues(field, record, SafeValues?.ElementAtOrDefault(pair.Index))));
     });

@@ -37,7 +37,7 @@ internal static class IndexChecks
             // The result lives in the cached definitions, which a caller that stops waiting removes.
             var known = await store.ReadIndexesAsync(default, cancellationToken).ConfigureAwait(false);
             var view = shape.ViewOf(known.Stored.FindSame(index) ?? index);
-            view.State = state;
+            (view.State, view.IsOutdated) = (state, false);
             if (state != CheckState.Pending && !view.Forms.All(form => form.TakesAll()))
                 _ = store.EndTrustAsync(view, ShortestTrust + (TrustPerWalk * store.Client.Clock.GetElapsedTime(began)));
             return mismatch;
@@ -90,14 +90,13 @@ internal static class IndexChecks
         var shape = store.Shape!;
         for (var walks = 0; walks < MaxWalks; walks++)
         {
-            var begun = await ChangeAsync((view, revision) => view.Check ?? view.CreateCheck(revision, view.State)).ConfigureAwait(false);
+            var begun = await ChangeAsync((view, revision) => view.Check?.BeforeComparison(revision) ?? Create(view, revision))
+                .ConfigureAwait(false);
             if (begun is null or { State: CheckState.Passed })
                 return null;
             var (state, mismatch) = await store.CompareAsync(steps, index, index.IgnoreCase && !index.IsFolded, cancellationToken)
                 .ConfigureAwait(false);
-            var result = begun with { State = state };
-            var ended = await ChangeAsync((view, _) => view.Check?.Since == begun.Since && view.State != CheckState.Passed ? result : view.Check)
-                .ConfigureAwait(false);
+            var ended = await ChangeAsync((view, _) => view.Check?.AfterComparison(begun, state)).ConfigureAwait(false);
             if (ended?.State == CheckState.Passed)
                 return null;
             if (mismatch is not null)
@@ -105,6 +104,10 @@ internal static class IndexChecks
         }
 
         return $"cannot answer the type {shape.Type.Type.Name} while an import or another version of the type writes its properties differently";
+
+        // A result that was not stored proves nothing about the writes since.
+        static IndexCheck Create(TypedIndex view, ulong revision) =>
+            view.CreateCheck(revision, view.State == CheckState.Presumed ? view.State : CheckState.Pending);
 
         Task<IndexCheck?> ChangeAsync(Func<TypedIndex, ulong, IndexCheck?> change) => steps.RetryAsync(() => store.ChangeAsync(async transaction =>
         {
@@ -115,7 +118,7 @@ internal static class IndexChecks
             var next = change(view, known.Entry!.Value.Revision);
             if (view.Check is not null && next?.State is CheckState.Passed or CheckState.Partial)
                 current = current with { IsFolded = current.IgnoreCase };
-            if (next?.State != view.Check?.State)
+            if (next != view.Check)
                 store.PutBeyondQuota(transaction, known.Stored.With(Replace(current, view.Check, next)));
             return next;
         }, cancellationToken));
@@ -125,7 +128,7 @@ internal static class IndexChecks
     private static async Task EndTrustAsync(this RecordStore store, TypedIndex view, TimeSpan after)
     {
         await store.Client.Clock.DelayAsync(after, store.Client.Context.Stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        view.State = view.State == CheckState.Passed ? CheckState.Presumed : CheckState.Pending;
+        (view.State, view.IsOutdated) = (view.State == CheckState.Passed ? CheckState.Presumed : view.State, true);
     }
 
     private static void PutBeyondQuota(this RecordStore store, TenantTransaction transaction, StoredIndexes stored)
@@ -144,9 +147,16 @@ internal static class IndexChecks
         this RecordStore store, StoredIndexes stored, IndexDefinition index, ReadOnlyMemory<byte> record, TypedIndex? writer)
     {
         using var json = RecordKeys.TryParse(record);
-        var kept = Array.FindAll(index.Checks!, check => json is null || check.HoldsFor(index.Fields, json.RootElement, writer?.Forms)
-            || (store.Schemas.FindReader(store)?.ViewOf(index) is { } reader && reader.Check == check && reader.FindMismatch(record) is null));
-        return kept.Length == index.Checks!.Length ? stored : stored.With(index with { Checks = kept });
+        var (checks, reader) = (index.Checks!, store.Schemas.FindReader(store)?.ViewOf(index));
+        IndexCheck[] kept = [.. checks.Select(Judge).OfType<IndexCheck>()];
+        return Enumerable.SequenceEqual(kept, checks) ? stored : stored.With(index with { Checks = kept });
+
+        IndexCheck? Judge(IndexCheck check) =>
+            Holds(check, allowsDefaults: false) ? check : Holds(check, allowsDefaults: true) ? check.AfterDefault() : null;
+
+        bool Holds(IndexCheck check, bool allowsDefaults) => json is null
+            || check.HoldsFor(index.Fields, json.RootElement, writer?.Forms, allowsDefaults)
+            || (reader is not null && reader.Check == check && reader.FindMismatch(record, allowsDefaults) is null);
     }
 
     private static async Task<(CheckState State, string? Mismatch)> CompareAsync(

@@ -21,13 +21,14 @@ internal static class IndexGate
         if (!index.IsReady)
             throw new IndexNotReadyException(store.Keys.Prefix, name, "is not built yet: AddIndexAsync continues the build");
         var state = store.Shape?.ViewOf(index).State ?? CheckState.Passed;
-        if (state == CheckState.Passed || (state == CheckState.Partial && query.Avoids(index, store.Shape!.ViewOf(index).UnknownDefaults)))
+        if (state == CheckState.Passed)
             return index;
         var own = wanted?.Shape == store.Shape && !index.IsSettledFor(store.Shape) ? wanted : null;
-        if (state != CheckState.Presumed || !store.Schemas.Jobs.HasAwaitedFirstCheck(store, name))
-            throw store.Postpone(transaction, name, own, isBrief: state == CheckState.Presumed);
+        if (state == CheckState.Presumed ? !store.Schemas.Jobs.HasAwaitedFirstCheck(store, name) : !store.AnswersInPart(index, query))
+            throw store.PostponeRead(transaction, query, own, isBrief: state == CheckState.Presumed);
         // An outage can have ended the first check. A restore or version 0.5 can have removed its result.
-        store.Schemas.Jobs.Start(store, name, own);
+        if (state == CheckState.Presumed || store.Shape!.ViewOf(index).IsOutdated)
+            store.Schemas.Jobs.Start(store, name, own);
         return index;
     }
 
@@ -111,6 +112,14 @@ internal static class IndexGate
             throw notReady;
         }
     }
+
+    private static bool AnswersInPart(this RecordStore store, IndexDefinition? index, IndexQuery query) =>
+        index is not null && store.Shape!.ViewOf(index) is { State: CheckState.Partial } view && query.Avoids(index, view.UnknownDefaults);
+
+    private static IndexNotReadyException PostponeRead(
+        this RecordStore store, TenantTransaction? transaction, IndexQuery query, WantedIndex? wanted, bool isBrief) =>
+        store.Postpone(transaction, query.Name, wanted, isBrief,
+            goesOn: e => e is IndexNotReadyException && store.AnswersInPart(store.Cached?.Stored.Find(query.Name), query));
 
     private static IndexNotReadyException Postpone(
         this RecordStore store,

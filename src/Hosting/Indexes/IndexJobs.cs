@@ -105,7 +105,11 @@ internal sealed class IndexJobs
         if (wanted is not null)
             await new IndexBuilder(store, stop).AddAsync(wanted.Definition, wanted.Progress).ConfigureAwait(false);
         else if (index is not null && await store.CheckAsync(index, stop).ConfigureAwait(false) is { } mismatch)
+        {
+            // The waiting reads look in the cache for a partial result.
+            await store.ReadIndexesAsync(default, stop).ConfigureAwait(false);
             throw new IndexNotReadyException(store.Keys.Prefix, name, mismatch);
+        }
     }
 
     /// <summary>Writes wait during a build, so a build that would fail again does not begin.</summary>

@@ -50,7 +50,11 @@ internal sealed class PropertyProbe
     public FieldForm FormOf(IndexField stored)
     {
         var isSame = stored.AnyCase == Field.AnyCase && stored.Encode(stored.Omitted ?? default) == stored.Encode(Field.Omitted ?? default);
-        return new(Misreads(stored) ? "kind" : _changes, _hasFixedDefault && isSame) { HasOtherDefault = !isSame };
+        return new(Misreads(stored) ? "kind" : _changes, _hasFixedDefault && isSame)
+        {
+            HasOtherDefault = !isSame,
+            HasUnknownDefault = stored.AnyCase == Field.AnyCase && FindUnknownDefault(stored) is not null,
+        };
     }
 
     /// <summary>Returns the value of a missing property, if it is always the same and a stored field takes it for null.</summary>

@@ -39,6 +39,9 @@ internal sealed class TypedIndex
     /// <summary>Set only for a result that cannot be stored. It lasts at most until the definitions change.</summary>
     public CheckState State { get; set; }
 
+    /// <summary>True if such a result needs another comparison.</summary>
+    public bool IsOutdated { get; set; }
+
     /// <summary>True if a record that this type has written needs no comparison.</summary>
     public bool AlwaysFits { get; }
 

@@ -300,8 +300,24 @@ public class ChangedTypeTests
             Assert.Contains("p/1", refusal.Message, StringComparison.Ordinal);
         }
 
+        await next.VerifyIndexesAsync(repair: true);
+        Assert.Equal("3", await KeysAsync(next, 7));
         await next.RewriteAsync(1, record => record with { Rank = record.Name.Length });
         Assert.Equal("", await KeysAsync(next, 3));
+        await Open<First>(t.RemoteTenant).PutAsync("5", new("a"));
+        var stored = (await new RecordStore(t.Tenant.Client, "p/").ReadIndexesAsync(default, CancellationToken.None)).Stored;
+        Assert.Equal(CheckState.Partial, Assert.Single(stored.Indexes[0].Checks!).State);
+        await Assert.ThrowsAsync<IndexNotReadyException>(() => KeysAsync(next, 3));
+    }
+
+    [Fact]
+    public void A_comparison_does_not_pass_after_a_write_that_relies_on_an_unknown_default()
+    {
+        var begun = new IndexCheck([], 1, CheckState.Pending);
+        var again = begun.AfterDefault().BeforeComparison(2);
+        Assert.Equal(CheckState.Partial, begun.AfterDefault().AfterComparison(begun, CheckState.Passed).State);
+        Assert.Equal(CheckState.Partial, again.AfterComparison(begun, CheckState.Passed).State);
+        Assert.Equal(CheckState.Passed, again.AfterComparison(again, CheckState.Passed).State);
     }
 
     [Fact]
