@@ -50,6 +50,9 @@ internal static class CatalogueKeys
     /// <summary>Returns the key that exists while a tenant is getting more partitions.</summary>
     public static byte[] GrowingOf(uint tenant) => KeyOf(GrowingPrefix, tenant);
 
+    /// <summary>Returns the key with the order of the last restore that has filled the default tenant in a group.</summary>
+    public static byte[] DefaultRestoreOf(uint group) => KeyOf("default-restore/"u8.ToArray(), group);
+
     /// <summary>Returns the key of a node's latest restart.</summary>
     public static byte[] StartOf(string node) => Encoding.UTF8.GetBytes($"start/{node}");
 

@@ -34,6 +34,31 @@ public sealed class LaggingSurvivorTests
     [InlineData("restore")]
     public Task Many_lags_lose_nothing_in_silence(string operation) => RunAsync(operation, cases: 20);
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_default_tenant_that_has_missed_its_whole_restore_is_reported_once(bool hasMissed)
+    {
+        await using var cluster = new TestCluster(3, o => o.Shards = 1);
+        await cluster.StartAllAsync();
+        var (node, directory) = (cluster[0], cluster.DirectoryOf(0));
+        await WriteAsync(node.DefaultTenant, "saved");
+        await node.BackupAsync($"{directory}-backups");
+        await node.DefaultTenant.DeleteRangeAsync(KeyRange.All);
+        await node.Tenants.CreateAsync("shop");
+        var first = await FindEndsAsync(node);
+        await node.RestoreAsync($"{directory}-backups");
+        await Wait.UntilAsync(async () => await node.DefaultTenant.GetAsync("k0", new() { Consistency = ReadConsistency.Stale }) is not null);
+        await node.Tenants.CreateAsync("later");
+        var (last, group) = (await FindEndsAsync(node), node.Runtime.DefaultRoute.Group);
+        last[group] = hasMissed ? first[group] : last[group];
+        await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StopAsync));
+        Directory.Delete(Path.Combine(directory, "store-0"), recursive: true);
+        CutLogs(directory, last);
+        Assert.Equal(hasMissed, (await RecoverAsync(directory)).Incomplete.Contains("default"));
+        Assert.False((await RecoverAsync(directory)).HasLoss);
+    }
+
     private static async Task RunAsync(string operation, int cases)
     {
         await using var cluster = new TestCluster(3, o => o.Shards = 1);

@@ -61,6 +61,8 @@ internal sealed class RestoreCommit(Catalogue catalogue, TenantPartitions partit
             }
 
             update.Put(note.Key, note.Write()).RetryIfOutcomeIsUnknown();
+            if (activateDefault is not null)
+                update.Put(CatalogueKeys.DefaultRestoreOf(note.Partitions.First(p => p.Number == 0).Group), restore.Order);
             if (restore.Ancestor is { } ancestor)
                 update.Put((byte[])[.. CatalogueKeys.AncestorPrefix, .. Encoding.UTF8.GetBytes(ancestor)], "");
             // Only a copy under another name has no origin.

@@ -18,6 +18,9 @@ internal sealed record SurvivorCatalogue(GroupMap Map)
     /// <summary>Highest number that the catalogue has given to a partition.</summary>
     public uint LastPartition { get; init; }
 
+    /// <summary>See <see cref="CatalogueKeys.DefaultRestoreOf"/>; 0 for none.</summary>
+    public ulong DefaultRestore { get; init; }
+
     public static async Task<SurvivorCatalogue> ReadAsync(Catalogue catalogue, GroupMap map, CancellationToken cancellationToken)
     {
         return new(map)
@@ -27,6 +30,8 @@ internal sealed record SurvivorCatalogue(GroupMap Map)
             Moves = await ListAsync(PartitionMoveRecord.Prefix, PartitionMoveRecord.Read).ConfigureAwait(false),
             Restores = await ListAsync(RestoreRecord.Prefix, RestoreRecord.Read).ConfigureAwait(false),
             Changes = await ListAsync(TenantChange.Prefix, TenantChange.Read).ConfigureAwait(false),
+            DefaultRestore = (ulong)await catalogue.IncrementAsync(CatalogueKeys.DefaultRestoreOf(map.DefaultRoute.Group), 0, cancellationToken)
+                .ConfigureAwait(false),
             LastPartition = (uint)await catalogue.IncrementAsync(CatalogueKeys.LastPartition, 0, cancellationToken).ConfigureAwait(false),
         };
 

@@ -58,7 +58,8 @@ internal sealed class SurvivorPlan
         var route = _catalogue.Map.DefaultRoute;
         var copy = _copies[0].First(c => c.Route == route);
         // Keys prove nothing: a group that has missed the whole restore can have those of the library.
-        var lacksRestore = _catalogue.Restores.Any(r => r.ActivateDefault is { } command && copy.Transfer.Order < ActivateCommand.NumberOf(command));
+        var lacksRestore = copy.Transfer.Order < _catalogue.DefaultRestore
+            || _catalogue.Restores.Any(r => r.ActivateDefault is { } command && copy.Transfer.Order < ActivateCommand.NumberOf(command));
         if (!_heldGroups.Contains(route.Group) || !copy.IsWhole || lacksRestore)
             AddMissing(TenantRecord.Default, new(0, route.Group), 0);
     }

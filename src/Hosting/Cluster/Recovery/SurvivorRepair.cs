@@ -42,6 +42,7 @@ internal sealed class SurvivorRepair(Catalogue catalogue, SurvivorGroups groups)
         // These records go last, because a repetition recognizes leftovers by them.
         foreach (var key in records.Moves.Select(m => PartitionMoveRecord.KeyOf(m.Partition)).Concat(records.Restores.Select(r => r.Key)))
             await catalogue.DeleteAsync(key, cancellationToken).ConfigureAwait(false);
+        await catalogue.DeleteAsync(CatalogueKeys.DefaultRestoreOf(records.Map.DefaultRoute.Group), cancellationToken).ConfigureAwait(false);
         return plan;
     }
 
