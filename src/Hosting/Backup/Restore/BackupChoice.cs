@@ -40,6 +40,7 @@ internal sealed class BackupChoice(BackupDirectory directory, RestoreOptions wan
         {
             var moment = earlier[^1];
             earlier.RemoveAt(earlier.Count - 1);
+            ThrowIfOfOtherRecovery(moment, earlier);
             if (moment.Problem is { } problem)
             {
                 throw new BackupChoiceException($"the backup from {TimeText.Of(moment.Header.Time)} cannot be restored: {problem}"
@@ -130,6 +131,17 @@ internal sealed class BackupChoice(BackupDirectory directory, RestoreOptions wan
 
         bool HasMissedRecovery(BackupHeader header) =>
             recoveries.Exists(time => (header.RecoveredAt ?? DateTimeOffset.MinValue) < time && time < header.Time);
+    }
+
+    /// <summary>The caller can name a recovered cluster. A later recovery has either continued it, or gone back to an older copy.</summary>
+    private void ThrowIfOfOtherRecovery(BackupMoment moment, List<BackupMoment> earlier)
+    {
+        if (wanted.At != moment.Header.Time && !IsNamed(moment.Header.Cluster)
+            && earlier.FindLast(m => IsNamed(m.Header.Source?.Id)) is { } named && named.Header.RecoveredAt != moment.Header.RecoveredAt)
+            throw new BackupChoiceException(
+                $"choose between the last backup of that cluster, {OptionFor(named)}, and that of a later recovery, {OptionFor(moment)}");
+
+        bool IsNamed(string? id) => wanted.FromCluster?.Equals(id, StringComparison.OrdinalIgnoreCase) == true;
     }
 
     /// <summary>Returns at least one moment.</summary>

@@ -109,6 +109,17 @@ public sealed class RestorePointChoiceTests
         Assert.Equal(1, await ChooseAsync(new() { At = TimeOf(1).AddSeconds(30) }));
     }
 
+    [Fact]
+    public async Task A_later_recovery_does_not_take_the_place_of_the_named_one()
+    {
+        await AddAsync(1, id: "1");
+        await AddAsync(1, recoveredAt: TimeOf(0).AddSeconds(1), id: "a");
+        await AddAsync(1, recoveredAt: TimeOf(1).AddSeconds(1), id: "b");
+        await AssertRefusedAsync(new() { FromCluster = "a" }, OptionOf(1));
+        Assert.Equal(1, await ChooseAsync(new() { FromCluster = "a", At = TimeOf(1) }));
+        Assert.Equal((2, 2), (await ChooseAsync(new() { FromCluster = "b" }), await ChooseAsync(new() { FromCluster = "1" })));
+    }
+
     private DateTimeOffset TimeOf(int backup) => _backups[backup].Header.Time;
 
     private string OptionOf(int backup) => $"--at '{TimeText.Exact(TimeOf(backup))}'";
@@ -127,7 +138,8 @@ public sealed class RestorePointChoiceTests
         return _backups.FindIndex(backup => backup.Header.Time == reader.Header.Time);
     }
 
-    private async Task AddAsync(int count, string cluster = "1", string[]? tenants = null, DateTimeOffset? recoveredAt = null, int lagDays = 0)
+    private async Task AddAsync(
+        int count, string cluster = "1", string[]? tenants = null, DateTimeOffset? recoveredAt = null, int lagDays = 0, string? id = null)
     {
         for (var i = 0; i < count; i++)
         {
@@ -135,6 +147,7 @@ public sealed class RestorePointChoiceTests
             await using var cut = await _cuts.OpenAsync(default);
             var header = new BackupHeader { Id = Guid.NewGuid(), Cluster = cluster, Time = cut.Time, ClusterTime = cut.Time, Needs = 2 };
             header = header with { RecoveredAt = recoveredAt, ClusterTime = cut.Time.AddDays(-lagDays) };
+            header = id is null ? header : header with { Source = new() { Id = id } };
             var (path, _) = await BackupFiles.CreateAsync(_files, Home, async stream =>
             {
                 await new CutWriter(cut, _clock) { Tenants = tenants ?? [] }.WriteAsync(stream, header, null, default);
