@@ -63,8 +63,8 @@ public sealed class StartRegistry : IDisposable
     /// <summary>Returns true if this process has been part of a cluster with a leader.</summary>
     public Func<bool> HasServed { get; set; } = static () => false;
 
-    /// <summary>True if the start before the current one has called <see cref="RecordClaimed"/>.</summary>
-    public bool WasPreviousClaimed => StartOf(Claimed).Counter is > 0 and var claimed && claimed + 1 >= _counter;
+    /// <summary>True from <see cref="RecordClaimed"/> until <see cref="ClearClaimed"/>, through any starts.</summary>
+    public bool IsClaimed => StartOf(Claimed) != default;
 
     /// <summary>Loads the file, if it exists, and adds a start.</summary>
     /// <param name="number">Random number of the start, not 0.</param>
@@ -105,6 +105,14 @@ public sealed class StartRegistry : IDisposable
     {
         if (Remember(Claimed, Current))
             Save();
+    }
+
+    /// <summary>Stores that a start has come through.</summary>
+    public void ClearClaimed()
+    {
+        lock (_gate)
+            _isDirty |= _peers.Remove(Claimed);
+        Save();
     }
 
     /// <summary>Returns the latest start of a peer; the default value if there is none.</summary>

@@ -22,7 +22,7 @@ internal sealed class EmptyFounderKeeper(OpenNode open, Catalogue catalogue, Raf
     /// <summary>Nanoseconds after its last request at which such a member counts as stopped.</summary>
     private const long MaxSilence = 60_000_000_000;
 
-    private long _until = open.Directory.IsNew || open.Starts.WasPreviousClaimed ? open.Runtime.Now + StartTime : long.MinValue;
+    private long _until = open.Directory.IsNew || open.Starts.IsClaimed ? open.Runtime.Now + StartTime : long.MinValue;
     private long _claimedAt;
     private volatile string? _claim;
 
@@ -35,11 +35,18 @@ internal sealed class EmptyFounderKeeper(OpenNode open, Catalogue catalogue, Raf
             (_claim, _claimedAt) = (claim, round.Now);
         else if (round.Now - _claimedAt > MaxSilence)
             _claim = null;
-        return round.Now < _until && _claim is not null && open.Runtime.Members is { Version: 1, Members.Count: 1 } && options.RestoreFrom is null;
+        return round.Now >= _until ? open.Starts.IsClaimed
+            : _claim is not null && open.Runtime.Members is { Version: 1, Members.Count: 1 } && options.RestoreFrom is null;
     }
 
     public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
+        if (round.Now >= _until)
+        {
+            open.Starts.ClearClaimed();
+            return;
+        }
+
         // A service writes its key ring and its locks as soon as it runs.
         var key = await new GroupRequests(open.Runtime, catalogue.Timeout)
             .SendAsync(open.Runtime.DefaultRoute, OperationKind.Read, FindApplicationKeyCommand.Encode, cancellationToken).ConfigureAwait(false);
@@ -48,6 +55,8 @@ internal sealed class EmptyFounderKeeper(OpenNode open, Catalogue catalogue, Raf
         {
             open.Starts.RecordClaimed();
             open.Runtime.Fail($"this node has no data, and its earlier cluster still has a member: {_claim}");
+            _until = long.MaxValue;
+            return;
         }
 
         _until = long.MinValue;

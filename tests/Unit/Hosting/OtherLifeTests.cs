@@ -102,13 +102,14 @@ public sealed class OtherLifeTests
     public async Task An_old_member_ends_the_restarts_of_a_founder_only_until_one_has_succeeded()
     {
         await using var cluster = new TestCluster(1);
-        foreach (var (isClaimed, fails) in new[] { (true, true), (true, true), (true, true), (false, false), (true, false), (true, false) })
+        (bool, int, bool)[] starts = [(true, 4, true), (true, 4, true), (false, 0, false), (true, 4, true), (false, 12, false), (true, 4, false)];
+        foreach (var (isClaimed, seconds, fails) in starts)
         {
             var node = await cluster.StartAsync(0);
             await node.FirstReady.WithPatience();
             if (isClaimed)
                 node.Runtime.Refusals.RecordRefusal(4, RefusalCode.Incarnation, "another directory", node.Runtime.Members);
-            Assert.Equal(fails, await FailsAsync(node));
+            Assert.Equal(fails, await FailsAsync(node, seconds));
             await cluster.StopAsync(0);
         }
     }
