@@ -32,7 +32,7 @@ internal sealed class StoreFixture : IDisposable
         IsSynchronous = true,
     };
 
-    public FasterStoreOptions Options { get; }
+    public FasterStoreOptions Options { get; set; }
 
     public SimulatedFileSystem Disk { get; private set; } = new();
 

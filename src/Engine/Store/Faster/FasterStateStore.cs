@@ -63,6 +63,7 @@ public sealed class FasterStateStore : IStateStore
     private readonly LogWindow _window;
     private readonly SectorAlignedBufferPool? _readBuffers;
     private readonly long _indexBytes;
+    private readonly HashIndex _hashIndex;
     private readonly SnapshotTickets _tickets = new();
     private readonly StoreCheckpointer _checkpointer;
     private readonly HybridLogCompactor _compactor;
@@ -89,9 +90,7 @@ public sealed class FasterStateStore : IStateStore
         foreach (var worker in new[] { _writer, _maintenance }.OfType<WorkerThread>())
             worker.OnFailure = e => _device.Fail(e);
         _diskSpace = new DiskSpaceMonitor(files, directory, _reserve, options.LogHeadroomBytes);
-        _indexBytes = Math.Max(options.IndexBytes, manifest.IndexBytes);
-        while (_indexBytes < manifest.Keys * 16 && 2 * _indexBytes <= options.MaxIndexBytes)
-            _indexBytes *= 2;
+        _indexBytes = StoreRehash.ChooseIndexBytes(options, manifest);
         using var slot = EpochSlot.Hold();
         _kv = CreateKv();
         _written = new WrittenLog(_kv, options);
@@ -122,12 +121,12 @@ public sealed class FasterStateStore : IStateStore
                 new StoreSpace(new Incarnation(space.Incarnation), group.Group, space.Name, _usage) { Removed = new(space.Removed) }));
             _groups.Add(group.Group, new FasterGroupState(this, group.Group, group.Applied, spaces));
         }
-        var hashIndex = new HashIndex(_kv, manifest.Keys);
-        Resident = new ResidentRecords(_kv.Log, hashIndex, _memory);
-        KeySearch = new KeySearch(_kv.Log, _memory, hashIndex, _readers, _device);
+        _hashIndex = new HashIndex(_kv, manifest.Keys);
+        Resident = new ResidentRecords(_kv.Log, _hashIndex, _memory);
+        KeySearch = new KeySearch(_kv.Log, _memory, _hashIndex, _readers, _device);
         Copier = new RecordCopier(_kv.Log, _memory, _device, options.SegmentBytes);
-        Sweeper = new HashSweeper(this, hashIndex, _readers);
-        _prefetcher = Sse.IsSupported ? new RecordPrefetcher(hashIndex, _memory) : null;
+        Sweeper = new HashSweeper(this, _hashIndex, _readers);
+        _prefetcher = Sse.IsSupported ? new RecordPrefetcher(_hashIndex, _memory) : null;
         _compactor = new HybridLogCompactor(this, _kv.Log, _window, _tickets, _maintenance);
         _checkpointer = new StoreCheckpointer(
             files, directory, manifest, _kv, _session, _metadata, _device, _written, options.Keys, _reserve, _writer, _maintenance)
@@ -245,11 +244,25 @@ public sealed class FasterStateStore : IStateStore
     public static FasterStateStore Open(IFileSystem files, string directory, FasterStoreOptions options)
     {
         options.Validate();
-        return StoreRecovery.OpenNewest(
-            files, directory, options,
-            create: manifest => new FasterStateStore(files, directory, options, manifest),
-            load: (store, manifest) => store.Load(files, manifest),
-            start: (store, manifest) => store.Start(manifest));
+        var shrinks = false;
+        try
+        {
+            return StoreRecovery.OpenNewest(
+                files, directory, options,
+                create: manifest => new FasterStateStore(files, directory, options, manifest),
+                load: (store, manifest) => store.Load(files, manifest),
+                start: (store, manifest) =>
+                {
+                    store.Start(manifest);
+                    shrinks = store._indexBytes < manifest.IndexBytes;
+                    if (shrinks)
+                        store.Rehash();
+                });
+        }
+        catch (DiskFullException) when (shrinks)
+        {
+            return Open(files, directory, options with { MaxIndexBytes = 0 });
+        }
     }
 
     /// <remarks>On a full disk, accepted entries may exceed <see cref="PageLimit"/>, because a waiting entry would block reads for long.</remarks>
@@ -647,6 +660,22 @@ public sealed class FasterStateStore : IStateStore
         if (Options.UnwrittenBytesByStore is { } neighbours)
             neighbours[_directory] = CountUnwritten;
         MeasureSpace();
+    }
+
+    /// <summary>See <see cref="StoreRehash"/>.</summary>
+    private void Rehash()
+    {
+        if (LiveBytes > BytesForWrites)
+            throw StoreRehash.NoSpace();
+        _hashIndex.Clear();
+        foreach (var space in _spaces.Values.ToList())
+        {
+            _spaces.Remove(space.Incarnation);
+            space.Incarnation = new Incarnation(_nextIncarnation++);
+            StoreRehash.Copy(this, AddSpace(space));
+        }
+
+        Sweeper.Entries = LiveKeys;
     }
 
     /// <summary>Lets FASTER continue at the manifest's tail, and verifies the result.</summary>

@@ -55,7 +55,7 @@ public sealed record FasterStoreOptions
     /// </summary>
     public long IndexBytes { get; init => field = PowerOfTwo(value, 512, 1L << 30); } = 16L << 20;
 
-    /// <summary>Memory up to which the hash index grows. Defaults to 1 GiB, which is also the most.</summary>
+    /// <summary>Memory up to which the hash index grows; 0 keeps its size. Beyond twice as much it can shrink. At most 1 GiB.</summary>
     public long MaxIndexBytes { get; init => field = Math.Min(value, 1L << 30); } = 1L << 30;
 
     /// <summary>

@@ -23,8 +23,8 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     // By kind, which has 4 bits.
     private readonly long[] _counts = new long[16];
 
-    /// <summary>Prefix of the keys in FASTER.</summary>
-    public Incarnation Incarnation => incarnation;
+    /// <summary>Prefix of the keys in FASTER. It can change only while the store opens.</summary>
+    public Incarnation Incarnation { get; set; } = incarnation;
 
     /// <summary>Partition and keyspace.</summary>
     public Space Name { get; set; } = name;
