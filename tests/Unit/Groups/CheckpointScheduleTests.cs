@@ -91,8 +91,26 @@ public class CheckpointScheduleTests
         Assert.True(checkpoints.Completed > before);
     }
 
+    [Theory]
+    [InlineData(Least)]
+    [InlineData(null)]
+    public void Slow_entries_get_a_checkpoint_every_few_seconds(long? minCost)
+    {
+        var (schedule, checkpoints) = (new CheckpointSchedule(Most, minCost), 0);
+        for (var now = 0L; now < 20 * Second; now += Second / 100)
+        {
+            schedule.OnApplied(40, 1, Second / 100, now);
+            if (schedule.DueAt > now)
+                continue;
+            schedule.OnCheckpointBegun();
+            checkpoints++;
+        }
+
+        Assert.Equal(5, checkpoints);
+    }
+
     [Fact]
-    public void A_configured_interval_counts_bytes_only()
+    public void A_configured_interval_counts_no_accesses()
     {
         var schedule = new CheckpointSchedule(Most, null);
         schedule.SetState(0, 1);

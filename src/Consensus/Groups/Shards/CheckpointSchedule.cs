@@ -26,12 +26,16 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
     /// <summary>Nanoseconds after the end of any load from which a shard has spare time again.</summary>
     private const long LongestDelay = 1_000_000_000;
 
+    /// <summary>Nanoseconds of applying after which a checkpoint is due, however little the entries have written.</summary>
+    private const long LongestReplay = 4_000_000_000;
+
     /// <summary>A checkpoint is late if it covers this many early intervals.</summary>
     private const int LateIntervals = 4;
 
     private long _earlyCost = long.MaxValue;
     private long _cost;
     private long _begunCost;
+    private long _duration;
     private long _spareFrom = long.MinValue;
     private bool _wasLate;
 
@@ -42,15 +46,18 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
     public bool IsDueWhenShort => _cost >= CostWhenShort;
 
     /// <summary>When a checkpoint is due if no further entry is applied; <see cref="long.MaxValue"/> for never.</summary>
-    public long DueAt => _cost >= maxCost ? long.MinValue : _cost >= _earlyCost || _wasLate ? _spareFrom : long.MaxValue;
+    public long DueAt => _cost >= maxCost || _duration >= LongestReplay ? long.MinValue
+        : _cost >= _earlyCost || _wasLate ? _spareFrom : long.MaxValue;
 
-    public bool IsNearlyDue(long now) => _cost >= (_spareFrom < now + (LongestDelay / 2) ? _earlyCost : maxCost) / 4 * 3;
+    public bool IsNearlyDue(long now) =>
+        _duration >= LongestReplay / 4 * 3 || _cost >= (_spareFrom < now + (LongestDelay / 2) ? _earlyCost : maxCost) / 4 * 3;
 
     /// <summary>Counts an applied entry, and the nanoseconds that it has taken.</summary>
     public void OnApplied(long bytes, int accesses, long duration, long now)
     {
         // The empty entry that begins a term is no reason for a checkpoint at a stop.
         _cost += minCost is null || bytes == 0 ? bytes : bytes + EntryCost + ((long)accesses * AccessCost);
+        _duration += duration;
         _spareFrom = Math.Min(Math.Max(_spareFrom, now) + (duration * TimePerApplyTime), now + LongestDelay);
     }
 
@@ -62,7 +69,7 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
     public void OnCheckpointBegun()
     {
         _wasLate = _earlyCost < maxCost && _cost / LateIntervals >= _earlyCost;
-        (_begunCost, _cost) = (_cost, 0);
+        (_begunCost, _cost, _duration) = (_cost, 0, 0);
     }
 
     /// <summary>Continues the interval of a checkpoint that could not be written.</summary>
