@@ -102,6 +102,11 @@ public interface IStateStore : IDisposable
     /// </summary>
     bool HasReclaimableSpace => false;
 
+    /// <summary>Notes that the shard has time for compaction and checkpoints. It can set <see cref="HasReclaimableSpace"/>.</summary>
+    void OnSpareTime()
+    {
+    }
+
     /// <summary>Reclaims garbage in one short step, between two entries. True if a checkpoint is needed to continue.</summary>
     bool ReclaimSpace() => false;
 }

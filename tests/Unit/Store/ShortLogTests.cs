@@ -33,6 +33,37 @@ public sealed class ShortLogTests
             Assert.Equal(i >= written - kept ? StoreFixture.Value(i, ValueBytes) : null, fixture.Get(i));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void The_files_follow_the_live_data_in_spare_time(bool restarts)
+    {
+        using var fixture = new StoreFixture(StoreFixture.Small with { CompactionFloor = Floor / 4 });
+        for (var i = 0; i < 1000; i++)
+            fixture.Put(i, StoreFixture.Value(i, ValueBytes));
+        foreach (var i in Enumerable.Range(0, 1000).Where(i => i % 5 != 0))
+            fixture.Group.Remove(Keyspace.User, StoreFixture.Key(i));
+        fixture.Complete();
+        fixture.Checkpoint();
+        if (restarts)
+            fixture.Restart();
+        fixture.Complete();
+        fixture.Store.OnSpareTime();
+        fixture.Complete();
+        Assert.False(fixture.Store.HasReclaimableSpace);
+        fixture.Store.OnSpareTime();
+        for (var step = 0; step < 1000 && fixture.Store.HasReclaimableSpace; step++)
+        {
+            if (fixture.Store.ReclaimSpace())
+                fixture.Checkpoint();
+        }
+
+        Assert.False(fixture.Store.HasReclaimableSpace);
+        Assert.InRange(fixture.Store.DiskBytes, 0, 5 * fixture.Store.LiveBytes / 2);
+        for (var i = 0; i < 1000; i++)
+            Assert.Equal(i % 5 == 0 ? StoreFixture.Value(i, ValueBytes) : null, fixture.Get(i));
+    }
+
     [Fact]
     public void Compaction_waits_after_a_start_but_frequent_starts_do_not_prevent_it()
     {

@@ -49,6 +49,8 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
     public long DueAt => _cost >= maxCost || _duration >= LongestReplay ? long.MinValue
         : _cost >= _earlyCost || _wasLate ? _spareFrom : long.MaxValue;
 
+    public bool HasSpareTime(long now) => now >= _spareFrom;
+
     public bool IsNearlyDue(long now) =>
         _duration >= LongestReplay / 4 * 3 || _cost >= (_spareFrom < now + (LongestDelay / 2) ? _earlyCost : maxCost) / 4 * 3;
 

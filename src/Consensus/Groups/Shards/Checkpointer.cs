@@ -104,6 +104,8 @@ internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time
             MeasureState();
         if (_isUnderWay)
             Finish();
+        if (schedule.HasSpareTime(time.Now))
+            store.OnSpareTime();
         if (commands.TryPause(!_isUnderWay && time.Now >= DueAt && CanBegin))
             Begin();
         else if (!_isUnderWay && schedule.IsNearlyDue(time.Now) && !store.IsDiskFull)

@@ -359,6 +359,8 @@ public sealed class FasterStateStore : IStateStore
         return _diskSpace.GetRoom(garbage, _compactor.IsReclaiming);
     }
 
+    public void OnSpareTime() => _compactor.OnSpareTime();
+
     public bool ReclaimSpace()
     {
         ThrowIfFailed();

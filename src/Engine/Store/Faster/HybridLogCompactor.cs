@@ -74,14 +74,19 @@ internal sealed class HybridLogCompactor(
     private LogScan? _scan;
     private HashSet<Incarnation> _spaces = [];
     private bool _hasMuchNewGarbage;
+
+    // Garbage that is reclaimed only in spare time: each entry suspends that, and a step of changes calls for another look.
+    private bool _isInSpareTime;
+    private bool _awaitsSpareTime;
+    private bool _hasSeenEntry;
     private bool _isWaitingForSpace;
     private Exception? _error;
 
     public ReplacedRecords Replaced { get; } = new(Math.Min(store.Options.MemoryBytes, 128 << 20), log.BeginAddress);
 
     /// <summary>True if space should be reclaimed without waiting for entries.</summary>
-    public bool IsUrgent =>
-        !_isStopped && (_hasMuchNewGarbage || _isWaitingForSpace || (store.IsDiskTight && (HasGarbage(tight: true) || HasUnreclaimedPages)));
+    public bool IsUrgent => !_isStopped
+        && (_hasMuchNewGarbage || _isInSpareTime || _isWaitingForSpace || (store.IsDiskTight && (HasGarbage(tight: true) || HasUnreclaimedPages)));
 
     /// <summary>True if compaction is urgent, and does not wait for space that only others can free.</summary>
     public bool IsReclaiming =>
@@ -124,6 +129,8 @@ internal sealed class HybridLogCompactor(
         _removedSinceCheck += removed;
         _sinceCheck += grown + removed;
         var isDue = _sinceCheck >= _stepBytes;
+        _awaitsSpareTime |= isDue || _isInSpareTime || !_hasSeenEntry;
+        (_isInSpareTime, _hasSeenEntry) = (false, true);
         if (isDue)
         {
             // Urgent compaction costs checkpoints, which a small queue would pay for all the time.
@@ -143,6 +150,16 @@ internal sealed class HybridLogCompactor(
 
         _pace.BeginStepAfterEntry(grown);
         ContinueCopying();
+    }
+
+    /// <summary>Requests compaction without entries if the files have more than their share of garbage.</summary>
+    public void OnSpareTime()
+    {
+        if (!_awaitsSpareTime)
+            return;
+        _awaitsSpareTime = false;
+        var stored = log.TailAddress - store.ReclaimedEnd;
+        _isInSpareTime = stored >= store.Options.CompactionFloor && store.LiveBytes <= stored * (1 - store.Options.MaxGarbage);
     }
 
     /// <summary>Requests compaction without entries if most of the log, or a whole space, became garbage.</summary>
@@ -165,8 +182,9 @@ internal sealed class HybridLogCompactor(
                 var canCompactMore = IsUrgent && IsWorthCopying && GetPieceEnd(log.TailAddress) > log.BeginAddress;
                 var needsCheckpoint = _truncateAt == 0 && (HasUnreclaimedPages || canCompactMore);
                 _hasMuchNewGarbage &= needsCheckpoint || _truncateAt != 0;
-                return !store.IsCheckpointRunning
-                    && ((needsCheckpoint && (store.IsDiskTight || _hasMuchNewGarbage)) || (store.IsDiskTight && store.UnwrittenBytes >= _pageBytes));
+                _isInSpareTime &= needsCheckpoint || _truncateAt != 0;
+                var isWanted = store.IsDiskTight || _hasMuchNewGarbage || _isInSpareTime;
+                return !store.IsCheckpointRunning && ((needsCheckpoint && isWanted) || (store.IsDiskTight && store.UnwrittenBytes >= _pageBytes));
             }
         }
 
