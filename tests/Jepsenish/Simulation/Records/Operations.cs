@@ -14,6 +14,9 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Records;
 /// <summary>Carries out each <see cref="LifeEvent"/>, and tells the model its effect.</summary>
 internal sealed class Operations(Service service, TicketModel model, Calls calls, Troubles troubles, Writes writes, int groups)
 {
+    /// <summary>Each partition needs a share of a quota, also after a split.</summary>
+    private const int LeastQuota = 12;
+
     private readonly List<Snapshot> _backups = [];
     private int _places;
 
@@ -96,8 +99,8 @@ internal sealed class Operations(Service service, TicketModel model, Calls calls
     {
         var (percent, isOfKeys) = (Ambient.Random.Next(70, 110), Ambient.Random.OneIn(2));
         await AlterAsync($"quota of {percent} % of the {(isOfKeys ? "keys" : "bytes")}", (settings, used) => isOfKeys
-            ? settings with { MaxKeys = 1 + (used.Keys * percent / 100) }
-            : settings with { MaxBytes = 1 + (used.Bytes * percent / 100) });
+            ? settings with { MaxKeys = Math.Max(LeastQuota, used.Keys * percent / 100) }
+            : settings with { MaxBytes = Math.Max(LeastQuota, used.Bytes * percent / 100) });
         await SleepAsync(1_000, 3_000);
         await AlterAsync("end of the quota of space", (settings, _) => settings with { MaxKeys = 0, MaxBytes = 0 });
     }
