@@ -32,6 +32,7 @@ public sealed class ShopRecoveryTests(ITestOutputHelper output)
             await checks.OpenShopAsync();
             await cluster.OperateAsync(HttpMethod.Put, $"tenants/{Neighbour}");
             var formerId = await ReadIdAsync(cluster, cluster.Tenant);
+            Assert.InRange(formerId, 1u, 100u);
             // The instances that race to create the shop can skip numbers. These tenants take them in the restore.
             for (var id = 1; id < formerId; id++)
                 await cluster.OperateAsync(HttpMethod.Put, $"tenants/filler-{id}");
