@@ -1,4 +1,5 @@
 using System.Text;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
@@ -92,7 +93,7 @@ internal sealed class Participant(uint group, IReadOnlyList<TransactionPart> par
         scope.Read(Command.Span);
         if (scope.FoundKey is not { } key)
             return null;
-        var name = Encoding.UTF8.GetString(key.AsSpan(0, Math.Min(key.Length, LongestName)));
+        var name = PrintableText.Of(Encoding.UTF8.GetString(key.AsSpan(0, Math.Min(key.Length, LongestName))));
         return held.Transaction == default ? $"other transactions wait for key '{name}'" : $"transaction {held.Transaction} held key '{name}'";
     }
 
