@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
@@ -318,6 +319,28 @@ public class ChangedTypeTests
         Assert.Equal(CheckState.Partial, begun.AfterDefault().AfterComparison(begun, CheckState.Passed).State);
         Assert.Equal(CheckState.Partial, again.AfterComparison(begun, CheckState.Passed).State);
         Assert.Equal(CheckState.Passed, again.AfterComparison(again, CheckState.Passed).State);
+    }
+
+    [Fact]
+    public async Task A_rebuild_within_a_quota_leaves_the_old_index_if_it_finds_duplicates()
+    {
+        await using var t = await IndexedTenant.StartAsync(records: 3);
+        await t.Node.Tenants.AlterAsync(IndexedTenant.Name, s => s with { MaxKeys = 100, MaxBytes = 100_000 });
+        await t.Tenant.PutAsync("p/twin", """{"email":"1@x"}""");
+        await Assert.ThrowsAsync<DuplicateValueException>(() => t.People.RebuildIndexAsync("email"));
+        await t.Tenant.DeleteAsync("p/twin");
+        Assert.Equal("001", await t.KeysAsync("email", IndexRange.Of("1@x")));
+        await t.AssertConsistentAsync(3);
+    }
+
+    [Theory]
+    [InlineData("""{"value":[{"city":"a","zip":1}]}""", """{"value":[{"city":"A","zip":1}]}""")]
+    [InlineData("""{"value":[{"city":"a"},{"zip":1}]}""", null)]
+    [InlineData("""{"value":[{"$id":"1","city":"a"}]}""", null)]
+    public void Unknown_members_in_a_list_are_kept_or_the_record_stays(string stored, string? expected)
+    {
+        var kept = UnknownMembers.Keep(TypeOf<Box<Place[]>>(), Encoding.UTF8.GetBytes(stored), """{"value":[{"city":"A"}]}"""u8.ToArray());
+        Assert.Equal(expected ?? stored, Encoding.UTF8.GetString(kept.Span));
     }
 
     [Fact]
