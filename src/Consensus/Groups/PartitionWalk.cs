@@ -73,7 +73,7 @@ public sealed class PartitionWalk(IKeyRouter keys, KeyLayout layout, WalkPositio
     }
 
     /// <summary>Visits the partitions again, from a <see cref="WalkPosition.Start"/> of this walk.</summary>
-    internal void RestartAt(int start) => Position = new(start, []);
+    public void RestartAt(int start) => Position = new(start, []);
 
     private IEnumerable<StartedRange> LongerRanges() => Position.Started.Where(range => range.End > _end);
 }

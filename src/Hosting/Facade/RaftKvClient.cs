@@ -50,6 +50,8 @@ public sealed class RaftKvClient : IDisposable
         {
             InstanceName = options.Name,
             IsRemote = true,
+            ReadTenant = static async (client, name, token) => (await new Catalogue(client.Executor, client.Timeout)
+                .ReadAsync(TenantRecord.KeyOf(name), TenantRecord.Read, token).ConfigureAwait(false))?.Record,
             Metrics = new RequestMetrics(_meter),
             Stopping = _stopping.Token,
             Logger = _loggers.CreateLogger<RaftKvClient>(),

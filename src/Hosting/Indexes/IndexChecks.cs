@@ -1,8 +1,8 @@
 using System.Text;
 using RaftKv.Engine;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Strings;
-using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
@@ -135,9 +135,10 @@ internal static class IndexChecks
     {
         var bytes = stored.ToBytes();
         TenantChecks.Value(store.Client.Limits, bytes.Length);
-        var put = CollectionCommands.Encode(into => PutCommand.Encode(into, store.Keys.Definitions, bytes));
-        store.Client.WaiveQuota(put, CommandKind.PutBeyondQuota);
-        transaction.AddQueueCommand(store.Keys.Definitions, put, identity: null);
+        using var put = new PooledBuffer();
+        PutCommand.Encode(put, store.Keys.Definitions, bytes);
+        store.Client.WaiveQuota(put.WritableSpan, CommandKind.PutBeyondQuota);
+        transaction.AddQueueCommand(store.Keys.Definitions, put.Span.ToArray(), identity: null);
     }
 
     private static IndexDefinition Replace(IndexDefinition index, IndexCheck? old, IndexCheck? next) =>

@@ -67,7 +67,8 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _firstReady = firstReady.Task;
         _stopping = stopping;
         node.Backups.ReadMasterKey();
-        node.Tenants.Partitions.ShouldLeaveGap = !open.Directory.IsNew || open.Directory.Identity.Number > (ulong)open.Directory.Identity.FounderCount;
+        node.Tenants.Partitions.ShouldLeaveGap =
+            !open.Directory.IsNew || open.Directory.Identity.Number > (ulong)open.Directory.Identity.FounderCount;
         Failovers = new FailoverDirectory(node.Catalogue, number => Runtime.Members.PastNameOf(number));
         _scrubber = new Scrubber(new ScrubbedNode(open), node.Clock, isInMemory ? 0 : node.Options.ScrubRate, _logger);
         _timer = new RoundTimer(node.Clock, RunKeepers);

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using System.Text.Json.Serialization.Metadata;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Hosting.StoredTypes;
 
@@ -20,6 +21,9 @@ internal sealed class ClientContext(ClientClock clock)
 
     /// <summary>True in a client without data.</summary>
     public bool IsRemote { get; init; }
+
+    /// <summary>Lets a client without data read the record of a tenant; otherwise null.</summary>
+    public Func<TenantClient, string, CancellationToken, Task<TenantRecord?>>? ReadTenant { get; init; }
 
     /// <summary>The limits of the node to which a client without data has connected last; otherwise null.</summary>
     public CommandLimits? ReportedLimits { get; set; }

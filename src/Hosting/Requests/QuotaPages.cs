@@ -1,5 +1,3 @@
-using RaftKv.Consensus.Tenants;
-
 namespace RaftKv.Hosting.Requests;
 
 /// <summary>Makes work of several pages slow down at the quota of operations. Only its first page is refused.</summary>
@@ -50,9 +48,8 @@ internal static class QuotaPages
 
     /// <summary>Returns the tenant's quota of operations; 0 for none. A client without data must ask for it.</summary>
     public static async ValueTask<long> ReadOperationsPerSecondAsync(this TenantClient client, CancellationToken cancellationToken) =>
-        (client is { Context.IsRemote: true, Name: { } name }
-            ? (await new Catalogue(client.Executor, client.Timeout).ReadAsync(TenantRecord.KeyOf(name), TenantRecord.Read, cancellationToken)
-                .ConfigureAwait(false))?.Record.MaxOperationsPerSecond
+        (client is { Context.ReadTenant: { } read, Name: { } name }
+            ? (await read(client, name, cancellationToken).ConfigureAwait(false))?.MaxOperationsPerSecond
             : client.Limiter?.OperationsPerSecond) ?? 0;
 
     /// <summary>Debt has a limit, and a tenant's token gets none. The page then waits until the previous one must have been paid for.</summary>

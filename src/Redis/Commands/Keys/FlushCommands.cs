@@ -4,7 +4,6 @@ using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
-using RaftKv.Hosting.Keys;
 using RaftKv.Redis.Execution;
 using RaftKv.Redis.Protocol;
 using Text = System.Text.Encoding;

@@ -3,9 +3,9 @@ using System.Text.Json;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
 using RaftKv.Hosting;
-using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Redis.Commands;
 using RaftKv.Tests.Jepsenish.Simulation.Disasters;
 using static RaftKv.Tests.Jepsenish.Simulation.Disasters.Pacing;
 

@@ -5,8 +5,9 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting;
 
-namespace RaftKv.Hosting.Keys;
+namespace RaftKv.Redis.Commands;
 
 /// <summary>The commands that empty the partitions of a database. It sends nothing. See docs/inside/indexes.md. Not thread-safe.</summary>
 /// <remarks>Invariant: no index is defined while some partitions are empty and others not (<c>RespSplitTests</c>).</remarks>
