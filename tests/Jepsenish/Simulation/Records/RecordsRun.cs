@@ -49,7 +49,7 @@ internal sealed class RecordsRun : IWholeRun
     private async Task LiveAsync()
     {
         var site = new Site(_simulator, Trace, founders: _plan.OneIn(3) ? 1 : 3, groups: _plan.Next(1, 4));
-        using var service = new Service(site, _troubles, Trace, Release.All[_plan.OneIn(3) ? 1 : 0]) { Declares = !_plan.OneIn(3) };
+        using var service = new Service(site, _model, _troubles, Trace, Release.All[_plan.OneIn(3) ? 1 : 0]) { Declares = !_plan.OneIn(3) };
         // Without a declaration, an instance that has restarted can write before a unique index is back.
         var writes = new Writes(Calls, _model, _troubles, _findings, sharesEmails: service.Declares);
         var operations = new Operations(service, _model, Calls, _troubles, writes, site.Groups);

@@ -11,7 +11,7 @@ using static RaftKv.Tests.Jepsenish.Simulation.Disasters.Pacing;
 namespace RaftKv.Tests.Jepsenish.Simulation.Records;
 
 /// <summary>The instances of the service: one in each node of the site, and a client without data. At most one node is down.</summary>
-internal sealed class Service(Site site, Troubles troubles, RunTrace trace, Release first) : IDisposable
+internal sealed class Service(Site site, TicketModel model, Troubles troubles, RunTrace trace, Release first) : IDisposable
 {
     public const string TenantName = "desk";
 
@@ -84,6 +84,8 @@ internal sealed class Service(Site site, Troubles troubles, RunTrace trace, Rele
         trace.Add($"fault: {node.Name} {(release is null ? "is killed" : "stops")}");
         site.Nodes.Remove(node);
         await (release is null ? node.KillAsync() : node.Node.StopAsync());
+        if (site.Nodes.Count == 0)
+            model.OnAllNodesStopped();
         await SleepAsync(10, Ambient.Random.Pick([100, 1_500]));
         release ??= _instances[place].Release;
         await node.StartAsync();

@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Disasters;
 
@@ -43,6 +44,13 @@ internal sealed class TicketModel(Scheduler scheduler, Findings findings)
     public void Settle(Dictionary<string, Ticket> stored, long since) => _keys = stored.ToDictionary(
         record => record.Key,
         record => new KeyModel(record.Key, RowsOf(record.Key, since).Where(row => row.Ticket == record.Value).DefaultIfEmpty(new(record.Value))));
+
+    /// <summary>Keys live longer by a stop of all nodes: see "Accuracy" in docs/inside/time.md.</summary>
+    public void OnAllNodesStopped()
+    {
+        foreach (var expiry in RowsSince(Now).SelectMany(key => key.Rows).Select(row => row.Expiry).OfType<Expiry>().ToHashSet())
+            expiry.Latest += ClockMemory.Tolerance * 1000;
+    }
 
     private List<string> KeysOf(Change change) => [.. change.IsOfAllKeys ? change.Keys.Union(_keys.Keys) : change.Keys];
 
