@@ -1,4 +1,6 @@
+using System.Text;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Histories;
 using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
@@ -102,12 +104,13 @@ internal sealed class RestoreHistory
         /// <exception cref="SimulationViolationException">The records differ.</exception>
         public void Compare(TenantContent found, long now)
         {
-            if (found.Records.Keys.FirstOrDefault(k => !expected.Records.ContainsKey(k) && !k.StartsWith(LaterPrefix, StringComparison.Ordinal))
-                is { } added)
+            var changed = CompareParcels(found);
+            if (found.Records.Keys.Except(expected.Records.Keys).Except(changed)
+                .FirstOrDefault(k => !k.StartsWith(LaterPrefix, StringComparison.Ordinal)) is { } added)
                 throw new SimulationViolationException($"{this} has \"{added}\", which the backup does not have");
             // Milliseconds that have passed in each partition since the restore began: the same for all of its keys.
             var passed = new Dictionary<uint, long>();
-            foreach (var (key, record) in expected.Records)
+            foreach (var (key, record) in expected.Records.ExceptBy(changed, r => r.Key))
             {
                 if (!found.Records.TryGetValue(key, out var copy))
                 {
@@ -136,5 +139,30 @@ internal sealed class RestoreHistory
         }
 
         public override string ToString() => $"tenant {name}, restored from {start} to {End}: {Outcome}";
+
+        /// <summary>A restore turns each <see cref="QueueParcel"/> into a message. Returns the keys that this changes.</summary>
+        private List<string> CompareParcels(TenantContent found)
+        {
+            var changed = new List<string>();
+            foreach (var (key, record) in expected.Records.Where(r => QueuePostCommand.IsParcel(Encoding.UTF8.GetBytes(r.Key))))
+            {
+                if (!QueueParcel.TryRead(Convert.FromBase64String(record.Value), out _, out _, out var post)
+                    || !QueueKeys.TryReadPrefixes(post.Keys, out var prefix, out _))
+                    throw new SimulationViolationException($"the backup of {this} has an unreadable parcel \"{key}\"");
+                var (queue, value) = (Encoding.UTF8.GetString(QueueKeys.DueOf(prefix)), Encoding.Latin1.GetString(post.Value));
+                var (before, after) = (ValuesOf(expected, queue), ValuesOf(found, queue));
+                if (found.Records.ContainsKey(key) || !after.Except(before).Any(e => e.Value.EndsWith(value, StringComparison.Ordinal)))
+                    throw new SimulationViolationException($"{this} has not turned \"{key}\" into a message");
+                if (before.Except(after).Any())
+                    throw new SimulationViolationException($"{this} has lost a message of \"{queue}\"");
+                changed.AddRange(key, queue, Encoding.UTF8.GetString(QueueKeys.IdsOf(prefix)));
+            }
+
+            return changed;
+        }
+
+        /// <summary>Returns the elements of a queue that hold the values of its messages.</summary>
+        private static List<(string Name, string Value)> ValuesOf(TenantContent tenant, string queue) =>
+            tenant.Collections.GetValueOrDefault(queue, []).FindAll(e => (byte)e.Name[0] is QueueNames.Log or QueueNames.Value);
     }
 }
