@@ -17,6 +17,9 @@ public readonly record struct FollowerStatus(ulong MatchIndex, bool? CanLead, bo
     /// <summary>Latest <see cref="HeartbeatAcknowledged.LostVoters"/> of the follower.</summary>
     public int LostVoters { get; init; }
 
+    /// <summary>Latest <see cref="OwnerState.IsShortOfSpace"/> of the follower.</summary>
+    public bool IsShortOfSpace { get; init; }
+
     /// <summary>
     /// True if the follower has no sound state, or if it waits for a snapshot and one of this index has entries that it
     /// lacks.

@@ -48,10 +48,33 @@ public sealed class SnapshotSenderTests
             node.Connect(3);
         }
 
-        Assert.InRange(TakeChunks(node), 5, 6);
+        Assert.InRange(TakeChunks(node).Count, 5, 6);
         for (var i = 0; i < 1_100; i++)
             Acknowledge(node);
-        Assert.Equal(1, TakeChunks(node));
+        Assert.Single(TakeChunks(node));
+    }
+
+    [Theory]
+    [InlineData(true, false, 1)]
+    [InlineData(true, true, 0)]
+    [InlineData(false, false, 0)]
+    public void A_refused_snapshot_is_offered_again_early_only_if_a_shortage_of_space_has_ended(bool wasShort, bool isShort, int snapshots)
+    {
+        using var node = new ShardFixture(members: 3, retainedLogBytes: 0);
+        Lead(node);
+        BeginSnapshot(node);
+        var term = node.Replica.Core.Term;
+        void Report(bool isShortOfSpace) => node.Hear(new HeartbeatAcknowledged
+        {
+            From = 3, To = 1, Term = term, SentAtEcho = node.Now, StateRequest = StateRequest.NoSpace, IsShortOfSpace = isShortOfSpace,
+        });
+        Report(wasShort);
+        node.Hear(new SnapshotRefused { From = 3, To = 1, Term = term, SnapshotId = TakeChunks(node)[0].SnapshotId, IsTooLarge = true });
+        Assert.Equal(0, node.Store.State!.Snapshots);
+
+        Report(isShort);
+
+        Assert.Equal(snapshots, node.Store.State.Snapshots);
     }
 
     /// <summary>During a rolling upgrade, the leader's program knows later versions than the follower's.</summary>
@@ -79,16 +102,17 @@ public sealed class SnapshotSenderTests
         Assert.Equal(1, node.Store.State!.Snapshots);
     }
 
-    /// <summary>Number of chunks that were sent to the third node since the last call.</summary>
-    private static int TakeChunks(ShardFixture node)
+    /// <summary>Returns the chunks that were sent to the third node since the last call.</summary>
+    private static List<SnapshotChunk> TakeChunks(ShardFixture node)
     {
-        var chunks = 0;
+        var chunks = new List<SnapshotChunk>();
         foreach (var (peer, frame) in node.Sent)
         {
             for (var position = 1; peer == 3 && frame[0] == (byte)FrameKind.Raft && position < frame.Length;)
             {
                 Assert.True(MessageCodec.TryRead(frame, ref position, out _, out var message));
-                chunks += message is SnapshotChunk ? 1 : 0;
+                if (message is SnapshotChunk chunk)
+                    chunks.Add(chunk);
             }
         }
 

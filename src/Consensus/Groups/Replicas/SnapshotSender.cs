@@ -42,7 +42,7 @@ internal sealed class SnapshotSender(Replica replica, ReplicaContext context)
     /// <summary>Nanoseconds between two snapshots for a follower that has no room. Meanwhile none is open, so the store can free space.</summary>
     private const long OfferAgainAfter = 5_000_000_000;
 
-    private readonly Dictionary<ulong, long> _pausedUntil = [];
+    private readonly Dictionary<ulong, (long Until, bool WasShortOfSpace)> _pauses = [];
     private readonly Queue<ulong> _waiting = new();
     private readonly Queue<Chunk> _unacknowledged = new();
     private SnapshotWindow _window = new();
@@ -92,7 +92,7 @@ internal sealed class SnapshotSender(Replica replica, ReplicaContext context)
     {
         if (_peer == peer || _waiting.Contains(peer))
             return;
-        if (context.Now < _pausedUntil.GetValueOrDefault(peer, long.MinValue))
+        if (IsPaused(peer))
         {
             // The core asks again after the next heartbeat response.
             replica.Core.OnSnapshotEnded(peer, context.Now);
@@ -112,7 +112,7 @@ internal sealed class SnapshotSender(Replica replica, ReplicaContext context)
                 break;
             case SnapshotRefused refused when refused.SnapshotId == _snapshotId && refused.From == _peer:
                 if (refused.IsTooLarge)
-                    _pausedUntil[_peer] = context.Now + OfferAgainAfter;
+                    _pauses[_peer] = (context.Now + OfferAgainAfter, replica.Core.StatusOf(_peer).IsShortOfSpace);
                 End();
                 break;
             default:
@@ -142,7 +142,7 @@ internal sealed class SnapshotSender(Replica replica, ReplicaContext context)
     public void Stop()
     {
         _waiting.Clear();
-        _pausedUntil.Clear();
+        _pauses.Clear();
         Close();
     }
 
@@ -175,6 +175,11 @@ internal sealed class SnapshotSender(Replica replica, ReplicaContext context)
             ReadMore();
         }
     }
+
+    /// <summary>A pause ends with the follower's shortage of space, because the group may have no quorum without the follower.</summary>
+    private bool IsPaused(ulong peer) =>
+        _pauses.TryGetValue(peer, out var pause) && context.Now < pause.Until
+        && (!pause.WasShortOfSpace || replica.Core.StatusOf(peer).IsShortOfSpace);
 
     /// <summary>
     /// Starts the next transfer. None starts while the store is full, because the sessions are saved into the store

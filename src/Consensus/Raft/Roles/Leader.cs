@@ -287,6 +287,7 @@ internal sealed class Leader
     {
         StateRequest = progress.StateRequest,
         LostVoters = progress.LostVoters,
+        IsShortOfSpace = progress.IsShortOfSpace,
     };
 
     /// <summary>
