@@ -15,9 +15,10 @@ part_build() {
         publish bench/Engines/Worker engine && rm -rf "$out/package" && dotnet pack src/Package -c Release -o "$out/package" -clp:ErrorsOnly
 }
 
+# PREVIOUS may name the package of another release, or a directory with its assemblies, which is then measured too.
 part_engines() {
-    bench engines "$out/engine/engine" --assemblies "$out"/package/RaftKv.*.nupkg --out "$out" \
-        --keys 100000 1000000 10000000 --rounds 3 3 1 --random-rounds 1 0 0 --seconds 0.5 --warm-up 3
+    bench engines "$out/engine/engine" --assemblies "$out"/package/RaftKv.*.nupkg --out "$out" ${PREVIOUS:+--previous "$PREVIOUS"} \
+        --keys 100000 1000000 10000000 --rounds 1 --random-rounds 1 0 0 --seconds 0.5 --warm-up 3
 }
 
 part_records() { bench records "$out/engine/engine"; }

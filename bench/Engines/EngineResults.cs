@@ -9,6 +9,10 @@ internal sealed class EngineResults
     public const string Ours = "RaftKv", Previous = "previous", Sqlite = "SQLite", Rocks = "RocksDB", Faster = "FASTER";
 
     private readonly OrderedDictionary<(int Keys, EngineRow Row, string Engine), List<double>> _rounds = [];
+    private readonly OrderedDictionary<(string Row, string Engine), double> _footprint = [];
+
+    /// <summary>The figures of <see cref="FootprintRun"/>, which have neither rounds nor sizes.</summary>
+    public IReadOnlyDictionary<(string Row, string Engine), double> Footprint => _footprint;
 
     public IEnumerable<int> Sizes => _rounds.Keys.Select(figure => figure.Keys).Distinct().Order();
 
@@ -21,6 +25,8 @@ internal sealed class EngineResults
         _rounds.TryAdd((keys, row, engine), []);
         _rounds[(keys, row, engine)].Add(figure);
     }
+
+    public void AddFootprint(string row, string engine, double figure) => _footprint.Add((row, engine), figure);
 
     public double? MedianOf(int keys, EngineRow row, string engine) =>
         _rounds.TryGetValue((keys, row, engine), out var rounds) ? Median.Of(rounds) : null;
@@ -37,5 +43,8 @@ internal sealed class EngineResults
     {
         keys = figure.Key.Keys, row = figure.Key.Row.Title, engine = figure.Key.Engine, median = Math.Round(Median.Of(figure.Value), 1),
         rounds = figure.Value.Select(round => Math.Round(round, 1)),
-    }))) + "\n]\n";
+    })).Concat(_footprint.Select(figure => JsonSerializer.Serialize(new
+    {
+        row = figure.Key.Row, engine = figure.Key.Engine, figure = Math.Round(figure.Value, 3),
+    })))) + "\n]\n";
 }

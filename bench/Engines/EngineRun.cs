@@ -1,5 +1,3 @@
-using System.Globalization;
-using RaftKv.Bench.Processes;
 using static RaftKv.Bench.Engines.EngineResults;
 
 namespace RaftKv.Bench.Engines;
@@ -13,7 +11,7 @@ namespace RaftKv.Bench.Engines;
 internal sealed class EngineRun(string engine, string program, int keys, EngineResults results, CancellationToken cancellation)
 {
     private const int WarmUpTurns = 4;
-    private static readonly string[] ReadSteps = ["get", "range", "long-range"];
+    private static readonly string[] ReadSteps = ["get", "range", "long-range"], WriteSteps = ["put-64", "read-back", "update", "ycsb-b"];
 
     /// <summary>Duration of a measurement.</summary>
     public required double Seconds { get; init; }
@@ -26,59 +24,55 @@ internal sealed class EngineRun(string engine, string program, int keys, EngineR
     public Task RunInRandomOrderAsync() => engine == Faster ? Task.CompletedTask : WithWorkerAsync(async worker =>
     {
         await RecordAsync(worker, 0, EngineRow.RandomLoad);
-        await AskAsync(worker, EngineRow.FirstScan.Step, 0);
+        await worker.AskAsync(EngineRow.FirstScan.Step);
         await WarmUpAsync(worker, ReadSteps);
         await RecordAsync(worker, Seconds, EngineRow.RandomRange, EngineRow.RandomScan);
     });
 
-    private async Task MeasureAllAsync(WorkerProcess worker)
+    /// <summary>Runs the steps of a round that write, and records nothing.</summary>
+    public async Task WriteAsync(EngineWorker worker)
+    {
+        await worker.AskAsync(EngineRow.Load.Step);
+        await WarmUpAsync(worker, WriteSteps);
+        foreach (var row in EngineRow.Writes.Concat(EngineRow.Ycsb))
+            await worker.AskAsync(row.Step, Seconds);
+    }
+
+    private async Task MeasureAllAsync(EngineWorker worker)
     {
         await RecordAsync(worker, 0, EngineRow.Start, EngineRow.EmptyMemory, EngineRow.Load, EngineRow.FirstScan);
         await WarmUpAsync(worker, ReadSteps);
         await RecordAsync(worker, Seconds, EngineRow.Get, EngineRow.Range, EngineRow.Scan);
-        await WarmUpAsync(worker, ["put-64", "read-back", "update", "ycsb-b"]);
+        await WarmUpAsync(worker, WriteSteps);
         await RecordAsync(worker, Seconds, [.. EngineRow.Writes, .. EngineRow.Ycsb, EngineRow.Memory]);
-        await worker.StopAsync().WaitAsync(cancellation);
-        await worker.StartAsync().WaitAsync(cancellation);
+        await worker.RestartAsync();
         await RecordAsync(worker, Seconds, EngineRow.Restart, EngineRow.ColdGet, EngineRow.ColdRange);
     }
 
-    private async Task MeasureLimitAsync(WorkerProcess worker)
+    private async Task MeasureLimitAsync(EngineWorker worker)
     {
-        await AskAsync(worker, EngineRow.Load.Step, 0);
+        await worker.AskAsync(EngineRow.Load.Step);
         await WarmUpAsync(worker, [EngineRow.Get.Step, EngineRow.YcsbC.Step]);
         await RecordAsync(worker, Seconds, EngineRow.Get, EngineRow.YcsbC);
     }
 
-    private async Task WithWorkerAsync(Func<WorkerProcess, Task> measure)
+    private async Task WithWorkerAsync(Func<EngineWorker, Task> measure)
     {
-        var directory = Directory.CreateTempSubdirectory("raftkv-engines-").FullName;
-        try
-        {
-            var arguments = $"{(engine == Previous ? Ours : engine)} \"{directory}\" {keys} {LoopbackPorts.Free(1)[0]}";
-            using var worker = new WorkerProcess(engine, arguments, program);
-            await worker.StartAsync().WaitAsync(cancellation);
-            await measure(worker);
-        }
-        finally
-        {
-            Directory.Delete(directory, recursive: true);
-        }
+        using var worker = new EngineWorker(engine, program, keys, EngineWorker.UsualValueBytes, 0, cancellation);
+        await worker.StartAsync();
+        await measure(worker);
     }
 
     /// <summary>Runs the steps in turns, because .NET optimizes a method in stages and needs further calls for each.</summary>
-    private async Task WarmUpAsync(WorkerProcess worker, string[] steps)
+    private async Task WarmUpAsync(EngineWorker worker, string[] steps)
     {
         for (var i = 0; i < WarmUpTurns * steps.Length; i++)
-            await AskAsync(worker, steps[i % steps.Length], WarmUpSeconds / WarmUpTurns / steps.Length);
+            await worker.AskAsync(steps[i % steps.Length], WarmUpSeconds / WarmUpTurns / steps.Length);
     }
 
-    private async Task RecordAsync(WorkerProcess worker, double seconds, params EngineRow[] rows)
+    private async Task RecordAsync(EngineWorker worker, double seconds, params EngineRow[] rows)
     {
         foreach (var row in rows)
-            results.Add(keys, row, engine, await AskAsync(worker, row.Step, seconds));
+            results.Add(keys, row, engine, await worker.AskAsync(row.Step, seconds));
     }
-
-    private async Task<double> AskAsync(WorkerProcess worker, string step, double seconds) =>
-        double.Parse(await worker.AskAsync(FormattableString.Invariant($"{step} {seconds}")).WaitAsync(cancellation), CultureInfo.InvariantCulture);
 }

@@ -51,7 +51,7 @@ internal static class EnginesChart
     {
         if (measured is not { } ratio)
             return [Text(axis, top, "middle", "not measured")];
-        var isAhead = row.Reaches(ratio, 1);
+        var isAhead = row.IsAhead(ratio);
         var length = Math.Round(Math.Min(Math.Abs(Math.Log2(ratio)), MostDoublings) * PixelsPerDoubling);
         return
         [

@@ -15,6 +15,12 @@ public static class EnginesCommand
         Rounds = Numbers("--rounds", "rounds for each number of keys; the last one repeats", 3),
         RandomRounds = Numbers("--random-rounds", "the same for the rows with a load in random order", 3);
 
+    private static readonly Option<int> FootprintKeys = new("--footprint-keys")
+    {
+        Description = "number of keys for the table of memory and disk, which needs Linux; 0 leaves it out",
+        DefaultValueFactory = _ => OperatingSystem.IsLinux() ? 1_000_000 : 0,
+    };
+
     private static readonly Option<double>
         Seconds = new("--seconds") { Description = "duration of a measurement", DefaultValueFactory = _ => 1.5 },
         WarmUp = new("--warm-up") { Description = "seconds of warm-up for reads, and again for writes", DefaultValueFactory = _ => 5 };
@@ -31,12 +37,14 @@ public static class EnginesCommand
     {
         var command = new Command("engines", "measure one embedded node beside SQLite, RocksDB and FASTER, in turns")
         {
-            Worker, Keys, Rounds, RandomRounds, Seconds, WarmUp, Assemblies, PreviousAssemblies, WithoutPeers, Output,
+            Worker, Keys, Rounds, RandomRounds, FootprintKeys, Seconds, WarmUp, Assemblies, PreviousAssemblies, WithoutPeers, Output,
         };
         command.SetAction(async (parsed, cancellation) =>
         {
             if (parsed.GetValue(Keys)!.Any(keys => keys is < 1000 or > 100_000_000))
                 return Fail("--keys must be from 1,000 to 100,000,000");
+            if (parsed.GetValue(FootprintKeys) is not 0 and var count && (count is < 10_000 or > 100_000_000 || !OperatingSystem.IsLinux()))
+                return Fail("--footprint-keys must be 0, or on Linux from 10,000 to 100,000,000");
             if (parsed.GetValue(Seconds) <= 0 || parsed.GetValue(WarmUp) < 0
                 || parsed.GetValue(Rounds)!.Concat(parsed.GetValue(RandomRounds)!).Min() < 0)
             {
@@ -88,26 +96,36 @@ public static class EnginesCommand
                 foreach (var (name, program) in round % 2 == 1 ? engines : Enumerable.Reverse(engines))
                 {
                     await Console.Error.WriteLineAsync($"{(int)clock.Elapsed.TotalSeconds} s: {EnginesReport.SizeText(keys)}, round {round}, {name}");
-                    var run = new EngineRun(name, program, keys, results, cancellation)
-                    {
-                        Seconds = parsed.GetValue(Seconds), WarmUpSeconds = parsed.GetValue(WarmUp),
-                    };
+                    var run = CreateRound(name, program, keys);
                     if (round <= rounds)
                         await run.RunInKeyOrderAsync();
                     if (round <= randomRounds)
                         await run.RunInRandomOrderAsync();
                 }
 
-                if (parsed.GetValue(Output) is { } output)
-                    Save(results, Path.Combine(output.FullName, "engines"));
+                Save(results, parsed.GetValue(Output));
             }
         }
 
+        if (parsed.GetValue(FootprintKeys) is > 0 and var footprintKeys)
+        {
+            await Console.Error.WriteLineAsync($"{(int)clock.Elapsed.TotalSeconds} s: footprint");
+            using var footprint = new FootprintRun(footprintKeys, CreateRound, cancellation);
+            await footprint.RunAsync(engines, results);
+            Save(results, parsed.GetValue(Output));
+        }
+
         return results;
+
+        EngineRun CreateRound(string name, string program, int keys) =>
+            new(name, program, keys, results, cancellation) { Seconds = parsed.GetValue(Seconds), WarmUpSeconds = parsed.GetValue(WarmUp) };
     }
 
-    private static void Save(EngineResults results, string path)
+    private static void Save(EngineResults results, DirectoryInfo? output)
     {
+        if (output is null)
+            return;
+        var path = Path.Combine(output.FullName, "engines");
         File.WriteAllText($"{path}.json", results.ToJson());
         File.WriteAllText($"{path}.md", EnginesReport.Markdown(results));
         File.WriteAllText($"{path}.svg", EnginesChart.Draw(results));

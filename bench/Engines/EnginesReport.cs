@@ -2,12 +2,16 @@ using static System.FormattableString;
 
 namespace RaftKv.Bench.Engines;
 
-/// <summary>Formats the results as two tables in Markdown: ratios with their bars, and absolute figures.</summary>
+/// <summary>Formats the results as tables in Markdown: ratios, absolute figures, and the footprint.</summary>
 internal static class EnginesReport
 {
     private const string Absent = "–";
 
-    public static string Markdown(EngineResults results) => string.Join('\n', [.. Ratios(results), "", .. Figures(results), ""]);
+    public static string Markdown(EngineResults results) => string.Join('\n',
+    [
+        .. results.Rows.Any() ? [.. Ratios(results), "", .. Figures(results), ""] : Array.Empty<string>(),
+        .. results.Footprint.Count > 0 ? Footprint(results.Footprint).Append("") : [],
+    ]);
 
     public static string SizeText(int keys) => Invariant($"{keys:N0} keys");
 
@@ -15,25 +19,15 @@ internal static class EnginesReport
 
     private static IEnumerable<string> Ratios(EngineResults results)
     {
-        yield return "A ratio in bold misses its bar.\n";
-        yield return Header(["RaftKv", .. results.Sizes.Select(SizeText), "bar"]);
+        yield return Header(["RaftKv", .. results.Sizes.Select(SizeText)]);
         foreach (var section in results.Rows.GroupBy(row => row.Section))
         {
-            yield return Line([$"*{section.Key}*", .. results.Sizes.Select(_ => ""), ""]);
+            yield return Line([$"*{section.Key}*", .. results.Sizes.Select(_ => "")]);
             foreach (var row in section)
-                yield return Line([row.Title, .. results.Sizes.Select(keys => Ratio(row, keys)), Bars(row)]);
+                yield return Line([row.Title, .. results.Sizes.Select(keys => Ratio(row, keys))]);
         }
 
-        string Ratio(EngineRow row, int keys) => results.RatioOf(keys, row) switch
-        {
-            null => Absent,
-            { } ratio when row.BarAt(keys) is { } bar && !row.Reaches(ratio, bar) => $"**{RatioText(ratio)}**",
-            { } ratio => RatioText(ratio),
-        };
-
-        string Bars(EngineRow row) => results.Sizes.Select(row.BarAt).Distinct().ToList() is [var only]
-            ? Invariant($"{only}")
-            : string.Join(" / ", results.Sizes.Select(row.BarAt).Select(bar => bar is null ? Absent : Invariant($"{bar}")));
+        string Ratio(EngineRow row, int keys) => results.RatioOf(keys, row) is { } ratio ? RatioText(ratio) : Absent;
     }
 
     private static IEnumerable<string> Figures(EngineResults results)
@@ -47,6 +41,22 @@ internal static class EnginesReport
             .OfType<double>().Select(figure => row.IsCost ? Invariant($"{figure:N0}") : Thousands(figure / 1000)).DefaultIfEmpty(Absent));
 
         static string Thousands(double figure) => figure < 100 ? Invariant($"{figure:G3}") : Invariant($"{figure:N0}");
+    }
+
+    private static IEnumerable<string> Footprint(IReadOnlyDictionary<(string Row, string Engine), double> figures)
+    {
+        var engines = figures.Keys.Select(figure => figure.Engine).Distinct().ToList();
+        var others = engines.Where(engine => engine != EngineResults.Ours).ToList();
+        yield return Header(["footprint", .. engines, .. others.Select(other => $"{EngineResults.Ours} / {other}")]);
+        foreach (var row in figures.Keys.Select(figure => figure.Row).Distinct())
+        {
+            var ratios = others.Select(other => Find(row, EngineResults.Ours) / Find(row, other));
+            yield return Line([row, .. engines.Select(engine => Find(row, engine)).Concat(ratios).Select(Text)]);
+        }
+
+        double? Find(string row, string engine) => figures.TryGetValue((row, engine), out var figure) ? figure : null;
+
+        static string Text(double? figure) => figure is not { } known ? Absent : known < 10 ? RatioText(known) : Invariant($"{known:N0}");
     }
 
     private static string Header(string[] cells) => $"{Line(cells)}\n|{string.Concat(cells.Select(_ => "---|"))}";

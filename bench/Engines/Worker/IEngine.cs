@@ -19,4 +19,10 @@ internal interface IEngine : IDisposable
 
     /// <summary>Replaces a value with <see cref="Records.Changed"/> of it, atomically.</summary>
     ValueTask UpdateAsync(byte[] key);
+
+    /// <summary>Deletes the records with these ids in one atomic batch.</summary>
+    ValueTask DeleteAsync(long[] ids) => throw new NotSupportedException();
+
+    /// <summary>Writes ascending keys until the memory budget refuses them. Returns the number of accepted keys.</summary>
+    Task<long> FillAsync() => throw new NotSupportedException();
 }

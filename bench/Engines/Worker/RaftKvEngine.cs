@@ -2,7 +2,7 @@ using RaftKv.Hosting;
 
 namespace RaftKv.Bench.Engines.Worker;
 
-/// <summary>One embedded node with default settings.</summary>
+/// <summary>One embedded node with default settings, except for a memory budget above 0.</summary>
 internal sealed class RaftKvEngine : IEngine
 {
     private const int LongestPage = 1000;
@@ -10,17 +10,19 @@ internal sealed class RaftKvEngine : IEngine
     private readonly RaftKvNode _node;
     private readonly Tenant _tenant;
 
-    public RaftKvEngine(string directory, string port)
+    public RaftKvEngine(string directory, string port, long budget)
     {
-        _node = Start(directory, port);
+        _node = Start(directory, port, budget);
         _tenant = _node.DefaultTenant;
     }
 
     public bool IsBlocking => false;
 
-    public static RaftKvNode Start(string directory, string port)
+    public static RaftKvNode Start(string directory, string port, long budget = 0)
     {
         var options = new RaftKvOptions { NodeName = "n1", DataDirectory = directory, Members = [new("n1", $"127.0.0.1:{port}")] };
+        if (budget > 0)
+            options.MemoryBytes = budget;
         var node = RaftKvNode.StartAsync(options).GetAwaiter().GetResult();
         node.FirstReady.Wait();
         return node;
@@ -53,6 +55,35 @@ internal sealed class RaftKvEngine : IEngine
         var entry = await transaction.GetAsync(key) ?? throw new InvalidDataException($"key {Records.IdOf(key)} is absent");
         transaction.Put(key, Records.Changed(entry.Value.Span));
     });
+
+    public async ValueTask DeleteAsync(long[] ids)
+    {
+        using var batch = _tenant.CreateBatch();
+        foreach (var id in ids)
+            batch.Delete(Records.Key(id));
+        await _tenant.BatchAsync(batch);
+    }
+
+    public async Task<long> FillAsync()
+    {
+        const int BatchKeys = 1000, MostKeys = 100_000_000;
+        for (var accepted = 0; accepted < MostKeys; accepted += BatchKeys)
+        {
+            using var batch = _tenant.CreateBatch();
+            for (var number = accepted; number < accepted + BatchKeys; number++)
+                batch.Put(Records.Key(number * Records.Gap), Records.Value(number * Records.Gap));
+            try
+            {
+                await _tenant.BatchAsync(batch);
+            }
+            catch (UnavailableException e) when (e.Cause == UnavailableCause.NoMemory)
+            {
+                return accepted;
+            }
+        }
+
+        throw new InvalidDataException("the budget has refused no key");
+    }
 
     public void Dispose() => _node.DisposeAsync().AsTask().Wait();
 }

@@ -2,13 +2,18 @@ using System.Buffers.Text;
 
 namespace RaftKv.Bench.Engines.Worker;
 
-/// <summary>Makes and checks the data. A key has 16 bytes. A value has 256: the key's id at both ends, and random bytes between.</summary>
+/// <summary>Makes and checks the data. A key has 16 bytes. A value has the key's id at both ends, and random bytes between.</summary>
 internal static class Records
 {
     /// <summary>Distance between the ids of loaded keys. Later inserts get the ids between them.</summary>
     public const long Gap = 10_000;
 
-    private const int KeyBytes = 16, ValueBytes = 256, LastIdAt = ValueBytes - sizeof(long);
+    private const int KeyBytes = 16;
+
+    /// <summary>Length of each value, at least 16. It is set before the first one is made.</summary>
+    public static int ValueBytes { get; set; }
+
+    private static int LastIdAt => ValueBytes - sizeof(long);
 
     private static ReadOnlySpan<byte> Prefix => "user"u8;
 

@@ -54,5 +54,14 @@ internal sealed class RocksEngine : IEngine
             return PutAsync(key, Records.Changed(_database.Get(key)));
     }
 
+    public ValueTask DeleteAsync(long[] ids)
+    {
+        using var batch = new WriteBatch();
+        foreach (var id in ids)
+            batch.Delete(Records.Key(id));
+        _database.Write(batch, _synced);
+        return default;
+    }
+
     public void Dispose() => _database.Dispose();
 }

@@ -20,6 +20,7 @@ internal sealed class Workloads(IEngine engine, int keys)
         "put-64" => Repeat(duration, () => PutAsync(_ids.Uniform()), callers: 64),
         "update" => Repeat(duration, () => UpdateAsync(_ids.Uniform())),
         "read-back" => Repeat(duration, () => ReadBackAsync(_ids.Uniform())),
+        "delete" => Repeat(TimeSpan.Zero, DeleteFourFifthsAsync),
         "ycsb-a" => Repeat(duration, () => IsAmong(50) ? GetAsync(_ids.Popular()) : PutAsync(_ids.Popular())),
         "ycsb-b" => Repeat(duration, () => IsAmong(95) ? GetAsync(_ids.Popular()) : PutAsync(_ids.Popular())),
         "ycsb-c" => Repeat(duration, () => GetAsync(_ids.Popular())),
@@ -51,6 +52,15 @@ internal sealed class Workloads(IEngine engine, int keys)
         await engine.ScanAsync(Records.Key(first), check);
         if (check.Missing != 0)
             throw new InvalidDataException($"a scan from key {first} lacks {check.Missing} keys");
+    }
+
+    private async ValueTask DeleteFourFifthsAsync()
+    {
+        foreach (var batch in Enumerable.Range(0, keys).Where(number => number % 5 != 0).Select(number => number * Records.Gap).Chunk(BatchKeys))
+            await engine.DeleteAsync(batch);
+        await GetAsync(0);
+        if (!(await engine.GetAsync(Records.Key(Records.Gap))).IsEmpty)
+            throw new InvalidDataException("a deleted key has a value");
     }
 
     private async ValueTask ReadBackAsync(long id)
