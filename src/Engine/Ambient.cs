@@ -19,7 +19,7 @@ public static class Ambient
     /// <summary>The simulation that runs on this thread; null outside of the tests of RaftKv.</summary>
     public static ISimulator? Simulator => s_simulator;
 
-    public static TimeProvider Time => s_simulator?.Time ?? TimeProvider.System;
+    public static TimeProvider Time => s_simulator?.Time ?? GuardedTime.Instance;
 
     public static int ProcessorCount => s_simulator is null ? Environment.ProcessorCount : 2;
 
@@ -57,7 +57,7 @@ public static class Ambient
         if (s_simulator is { } simulator)
             simulator.Post(Bind(work, state));
         else
-            ThreadPool.UnsafeQueueUserWorkItem(work, state, preferLocal: false);
+            ThreadPool.UnsafeQueueUserWorkItem(static call => FullHeap.Guard(call.work, call.state), (work, state), preferLocal: false);
     }
 
     /// <summary>Lets the waiting work of the thread pool go first.</summary>

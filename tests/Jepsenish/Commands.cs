@@ -1,5 +1,6 @@
 using System.CommandLine;
 using RaftKv.Tests.Jepsenish.Loads;
+using RaftKv.Tests.Jepsenish.Scenarios;
 using RaftKv.Tests.Jepsenish.Simulation;
 using RaftKv.Tests.Jepsenish.Simulation.Disasters;
 using RaftKv.Tests.Jepsenish.Simulation.Records;
@@ -24,6 +25,7 @@ internal static class Commands
             ReleaseCommand.Create(), RefuseCommand.Create(), TenantsCommand.Create(), LoadsCommand.Create(), WholeCommand.Create(),
             WholeCommand.Create("disasters", "Searches for a sequence of disasters and procedures that ends badly.", seed => new DisasterRun(seed)),
             WholeCommand.Create("records", "Searches the life of a service for a wrong answer or an endless call.", seed => new RecordsRun(seed)),
+            FullHeapApplication.Create(),
         };
         var parsed = root.Parse(arguments);
         if (parsed.Errors.Count == 0)

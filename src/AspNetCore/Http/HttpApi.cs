@@ -1,3 +1,4 @@
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Ports;
@@ -70,7 +71,7 @@ internal static class HttpApi
             TokenApi.Map(app, tenants);
             MoveApi.Map(app, tenants);
             ImportApi.Map(app, tenants);
-            ConsoleApi.Map(app, tenants.Parts, TimeProvider.System);
+            ConsoleApi.Map(app, tenants.Parts, GuardedTime.Instance);
             var keys = app.MapGroup("").WithMetadata(new RouteRights(RouteAccess.WriteTenant));
             var (data, locks) = (OutcomeApi.WithReceipts(keys), OutcomeApi.WithReceipts(keys, shouldAwaitKey: false));
             KeyApi.Map(data, tenants);
@@ -90,7 +91,7 @@ internal static class HttpApi
 
         OpenApiDocument.Map(app);
         new ConsolePage(node).Map(app);
-        new LiveFeed(node, TimeProvider.System).Map(app);
+        new LiveFeed(node, GuardedTime.Instance).Map(app);
         if (node.Members is { } members)
             NodeApi.Map(app, members);
         if (node.Groups is { } groups)
@@ -106,7 +107,7 @@ internal static class HttpApi
         if (node.Backups is { } backups)
             BackupApi.Map(app, backups);
         if (log.Trail is { } trail)
-            AuditApi.Map(app, trail, TimeProvider.System);
+            AuditApi.Map(app, trail, GuardedTime.Instance);
         app.MapMethods("/healthz", Methods,
             (HttpContext context) => HttpBody.WriteAsync(context, StatusCodes.Status200OK, HttpBody.Text, "ok\n"u8.ToArray()))
             .WithMetadata(new RouteDescription("getHealth", "Answers while the process runs.")

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using RaftKv.AspNetCore.Http;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Ports;
@@ -86,7 +87,7 @@ internal sealed class MappedNode
             .AddSingleton<ILoggerFactory>(loggers).AddSingleton(_lifetime).AddSingleton(_ => new DiagnosticListener("RaftKv.AspNetCore"))
             .AddLogging().AddMetrics().AddRoutingCore().BuildServiceProvider());
         var log = DisposeAtStop(
-            new AdministrationLog(loggers.CreateLogger(LogCategories.Administration), TimeProvider.System) { Trail = _node.Audit });
+            new AdministrationLog(loggers.CreateLogger(LogCategories.Administration), GuardedTime.Instance) { Trail = _node.Audit });
         var view = NodeView.Of(_node, rule.Administrators);
         var app = new ApplicationBuilder(services);
         HttpApi.UseMiddleware(app, view, log, browsers: null, StartTokenGuard(rule, log, loggers));

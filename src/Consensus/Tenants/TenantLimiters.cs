@@ -89,6 +89,17 @@ public sealed class TenantLimiters(IClock clock)
 
     private sealed class User(TenantLimiters limiters, TenantLimiter limiter)
     {
-        ~User() => limiters.Release(limiter);
+        ~User()
+        {
+            try
+            {
+                limiters.Release(limiter);
+            }
+            catch (OutOfMemoryException)
+            {
+                // The first wait for a lock allocates.
+                GC.ReRegisterForFinalize(this);
+            }
+        }
     }
 }

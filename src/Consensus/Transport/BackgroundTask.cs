@@ -1,9 +1,11 @@
+using RaftKv.Engine;
+
 namespace RaftKv.Consensus.Transport;
 
 /// <summary>Runs background tasks of the transport on the thread pool.</summary>
 internal static class BackgroundTask
 {
-    /// <summary>Runs a task that handles all expected failures. Any exception is a bug and ends the process.</summary>
+    /// <summary>Runs a task that handles all expected failures. Any exception but a failed allocation is a bug and ends the process.</summary>
     public static Task Run(Func<Task> body) => Task.Run(async () =>
     {
         try
@@ -12,7 +14,8 @@ internal static class BackgroundTask
         }
         catch (Exception e)
         {
-            Environment.FailFast($"unexpected exception in the transport: {e.Message}", e);
+            if (!FullHeap.TryReport(e))
+                Environment.FailFast($"unexpected exception in the transport: {e.Message}", e);
         }
     });
 }

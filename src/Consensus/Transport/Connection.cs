@@ -18,7 +18,7 @@ namespace RaftKv.Consensus.Transport;
 /// received bytes into frames. <see cref="PeerSecurity"/> encrypts the connection. Only one caller at a time may receive.
 /// All other members are thread-safe.
 /// </summary>
-internal sealed class Connection : IThreadPoolWorkItem, IDisposable
+internal sealed class Connection : IPoolWork, IDisposable
 {
     private const int SmallBuffer = 2048;
     private const int LargeBuffer = 64 * 1024;
@@ -206,7 +206,7 @@ internal sealed class Connection : IThreadPoolWorkItem, IDisposable
         return true;
     }
 
-    void IThreadPoolWorkItem.Execute() => CloseIfSilent();
+    void IPoolWork.Run() => CloseIfSilent();
 
     /// <summary>Closes another connection together with this one. Returns false if there is one already.</summary>
     public bool TryAttachLivenessConnection(Connection livenessConnection)

@@ -1,5 +1,6 @@
 using System.Net;
 using RaftKv.Consensus.Transport.Introductions;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 
 namespace RaftKv.Consensus.Transport;
@@ -58,7 +59,7 @@ internal sealed class Handshake(HandshakeRules rules)
     public void RememberStart(HandshakeResult result)
     {
         if (rules.RememberStart(result))
-            ThreadPool.UnsafeQueueUserWorkItem(static rules => rules.SaveStarts(), rules, preferLocal: false);
+            Ambient.Post(static rules => rules.SaveStarts(), rules);
     }
 
     /// <summary>Asks a node with a smaller number to dial this one. Returns when that node has agreed.</summary>

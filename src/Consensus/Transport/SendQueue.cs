@@ -21,7 +21,7 @@ namespace RaftKv.Consensus.Transport;
 /// <remarks>
 /// Bulk frames have no connection of their own: it would have to be established and checked, and could be lost too.
 /// </remarks>
-internal sealed class SendQueue : IThreadPoolWorkItem
+internal sealed class SendQueue : IPoolWork
 {
     private const int StagingBytes = 128 * 1024;
 
@@ -106,7 +106,7 @@ internal sealed class SendQueue : IThreadPoolWorkItem
     }
 
     /// <summary>Continues writing on the thread pool.</summary>
-    void IThreadPoolWorkItem.Execute() => _ = WriteAllAsync();
+    void IPoolWork.Run() => _ = WriteAllAsync();
 
     /// <summary>
     /// Sends one frame, or the first part of a long one, on the caller's thread. Leaves the rest to the thread pool,

@@ -47,7 +47,7 @@ public sealed class TcpTransport : ITransport
         _listener = new Listener(options, _handshake, FindPeer, handler, logger);
         _handshake.ListenEndPoint = _listener.EndPoint;
         // Keep-alives have their own thread, so that a busy thread pool does not delay them.
-        _liveness = new Thread(WatchLiveness) { IsBackground = true, Name = "raftkv-liveness" };
+        _liveness = new Thread(FullHeap.Restarting(WatchLiveness)) { IsBackground = true, Name = "raftkv-liveness" };
     }
 
     /// <summary>

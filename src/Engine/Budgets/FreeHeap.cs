@@ -55,7 +55,7 @@ public sealed class FreeHeap(Func<long> limit, Func<bool, long> measure, Func<lo
     {
         try
         {
-            new Thread(() => Collect(bytes, now)) { Name = "raftkv-collect", IsBackground = true }.UnsafeStart();
+            new Thread(FullHeap.Restarting(() => Collect(bytes, now))) { Name = "raftkv-collect", IsBackground = true }.UnsafeStart();
             _collectsSince = now;
         }
         catch (OutOfMemoryException)

@@ -90,7 +90,7 @@ public sealed class CallbackQueue<T>(string name, int capacity, int pause, Actio
     {
         try
         {
-            new Thread(Run) { Name = name, IsBackground = true }.UnsafeStart();
+            new Thread(FullHeap.Restarting(Run)) { Name = name, IsBackground = true }.UnsafeStart();
             return true;
         }
         catch (OutOfMemoryException)

@@ -16,7 +16,7 @@ namespace RaftKv.Engine.Sockets;
 /// Invariant: a socket that receives without a pause yields after 4 MiB, so that the others have their turn
 /// (<c>ReactorTests</c>).
 /// </remarks>
-public sealed class ReactorSocket : IReactorEvents, IThreadPoolWorkItem, IDisposable
+public sealed class ReactorSocket : IReactorEvents, IPoolWork, IDisposable
 {
     private const uint IsReadable = Epoll.Readable | Epoll.PeerEnded | Epoll.HangUp | Epoll.Error;
     private const int MaxBatchedReceive = 16 << 10;
@@ -215,7 +215,7 @@ public sealed class ReactorSocket : IReactorEvents, IThreadPoolWorkItem, IDispos
     }
 
     /// <summary>Continues after a pause. Clients continue one after the other, because there may be many.</summary>
-    void IThreadPoolWorkItem.Execute()
+    void IPoolWork.Run()
     {
         _isPaused = false;
         if (IsUrgent)

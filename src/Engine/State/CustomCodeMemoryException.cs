@@ -4,5 +4,5 @@ namespace RaftKv.Engine.State;
 /// The code of a custom command has asked for more memory than this process can have. Another replica may have had enough, so the entry has no
 /// result here.
 /// </summary>
-public sealed class CustomCodeMemoryException(OutOfMemoryException cause)
+public sealed class CustomCodeMemoryException(Exception cause)
     : InvalidOperationException("the code of a custom command asked for more memory than this process can have", cause);

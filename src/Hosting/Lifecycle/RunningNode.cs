@@ -248,10 +248,10 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         CloseClients();
-        await RoundsScheduled.ConfigureAwait(false);
+        await Runtime.Shutdown.WaitForPartAsync(RoundsScheduled).ConfigureAwait(false);
         _timer.Dispose();
         _node.Memory.OnNodeStopped(_node.Options);
-        await _archiving.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Runtime.Shutdown.WaitForPartAsync(_archiving).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         var began = _node.Clock.GetTimestamp();
         var saved = false;
         if (!Runtime.Failure.IsCompleted)
@@ -264,7 +264,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
 
         _node.Renewer.Dispose();
         _node.Metrics.Dispose();
-        await _scrubber.DisposeAsync().ConfigureAwait(false);
+        await Runtime.Shutdown.WaitForPartAsync(_scrubber.DisposeAsync().AsTask()).ConfigureAwait(false);
         await Runtime.DisposeAsync().ConfigureAwait(false);
         Open.Directory.Dispose();
         NodeLog.Stopped(

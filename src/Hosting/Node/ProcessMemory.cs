@@ -98,7 +98,12 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
         long Limit() => isShared ? Math.Max(MemoryDefaults.LeastBudget, bytes / Math.Max(1, Volatile.Read(ref _sharingNodes))) : bytes;
     }
 
-    public void OnNodeStarted(RaftKvOptions options) => CountNodes(options, 1);
+    public void OnNodeStarted(RaftKvOptions options)
+    {
+        CountNodes(options, 1);
+        if (IsMeasured && !options.OwnsProcess)
+            FullHeap.PrepareProcessGuard();
+    }
 
     public void OnNodeStopped(RaftKvOptions options) => CountNodes(options, -1);
 
@@ -119,7 +124,10 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
     /// <summary>Returns the room for pages. If the heap leaves none, they need the memory that the runtime's compiler has freed.</summary>
     private long MakeRoomForPages()
     {
-        var room = (available / 3 * 4) - OutsideHeapBytes - CommittedHeap();
+        var heap = CommittedHeap();
+        if (heap > available / 4 * 3)
+            FullHeap.GuardProcess();
+        var room = (available / 3 * 4) - OutsideHeapBytes - heap;
         if (room <= 0 && Milliseconds() is var now && now >= Volatile.Read(ref _nextTrim))
         {
             Volatile.Write(ref _nextTrim, now + TrimInterval);

@@ -10,7 +10,7 @@ namespace RaftKv.Hosting.Remote;
 
 /// <summary>Frames over a socket's stream, with or without TLS. Frames that are sent at about the same time share one write.</summary>
 #pragma warning disable CA1001 // the loop that uses a buffer returns it
-internal sealed class StreamChannel(Stream stream) : IFrameChannel, IThreadPoolWorkItem
+internal sealed class StreamChannel(Stream stream) : IFrameChannel, IPoolWork
 #pragma warning restore CA1001
 {
     private const int HeadBytes = 5, ReadBytes = 16 << 10, WriteBytes = 256 << 10, ShortFrame = 4 << 10;
@@ -60,7 +60,7 @@ internal sealed class StreamChannel(Stream stream) : IFrameChannel, IThreadPoolW
         if (Reactor.Current is { } shard)
             shard.Post(this);
         else if (isInline)
-            Execute();
+            Run();
         else
             Ambient.Post(this);
     }
@@ -72,7 +72,7 @@ internal sealed class StreamChannel(Stream stream) : IFrameChannel, IThreadPoolW
             Ambient.Post(static closed => closed.Dispose(), stream);
     }
 
-    public void Execute()
+    public void Run()
     {
         if (Reactor.Current is not null && _queued.Length > ReadBytes)
             Ambient.Post(this);
@@ -201,6 +201,6 @@ internal sealed class StreamChannel(Stream stream) : IFrameChannel, IThreadPoolW
             _isWriting = true;
         }
 
-        Execute();
+        Run();
     }
 }

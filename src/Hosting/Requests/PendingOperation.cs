@@ -22,7 +22,7 @@ namespace RaftKv.Hosting.Requests;
 /// changes nothing: <c>TenantMisuseTests</c>. The pooled async methods of the runtime would reuse the memory twice, and
 /// mix up the operations of other callers.
 /// </remarks>
-internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThreadPoolWorkItem, IQuotaUse
+internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IPoolWork, IQuotaUse
 {
     private const int MaxPooled = 4_096;
     private const int MaxKeptBytes = 8 * 1024;
@@ -192,7 +192,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
     /// <summary>Returns an operation that was not run to the pool.</summary>
     public void Return() => Release();
 
-    void IThreadPoolWorkItem.Execute()
+    void IPoolWork.Run()
     {
         // Waits for a running callback, so that none runs during the next use of the operation.
         _registration.Dispose();
@@ -322,7 +322,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IThr
         }
 
         if (Interlocked.CompareExchange(ref _state, Answered, Waiting) == Waiting)
-            ((IThreadPoolWorkItem)this).Execute();
+            ((IPoolWork)this).Run();
         Release();
         return true;
     }

@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.State.Commands.Strings;
 
 namespace RaftKv.Hosting.Requests;
@@ -80,7 +81,7 @@ internal static class RouteLookup
     }
 
     /// <summary>A look-up ends on a shard's thread, where its caller must not continue.</summary>
-    private sealed class Refresh(ClientClock clock) : TaskCompletionSource<Refusal?>, IThreadPoolWorkItem
+    private sealed class Refresh(ClientClock clock) : TaskCompletionSource<Refusal?>, IPoolWork
     {
         private Refusal? _failure;
 
@@ -90,6 +91,6 @@ internal static class RouteLookup
             clock.Continue(this);
         }
 
-        public void Execute() => SetResult(_failure);
+        void IPoolWork.Run() => SetResult(_failure);
     }
 }

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
@@ -317,8 +318,8 @@ internal sealed class TenantClient(
     }
 
     /// <summary>Completes when the next delayed write may be submitted.</summary>
-    private sealed class Turn : TaskCompletionSource, IThreadPoolWorkItem
+    private sealed class Turn : TaskCompletionSource, IPoolWork
     {
-        public void Execute() => SetResult();
+        void IPoolWork.Run() => SetResult();
     }
 }

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using RaftKv.Engine;
 
 namespace RaftKv.Redis.Channels;
 
@@ -11,7 +12,7 @@ namespace RaftKv.Redis.Channels;
 /// <param name="tryEnd">Called when the queue is empty. Returns false if another message has arrived.</param>
 /// <param name="schedule">Schedules the next run. A run is short, so that one tenant cannot occupy a thread.</param>
 internal sealed class ChannelMessageQueue(Action<ChannelMessage> deliver, Func<bool> tryEnd, Action<IThreadPoolWorkItem> schedule)
-    : IThreadPoolWorkItem
+    : IPoolWork
 {
     private static readonly TimeSpan MaxRunTime = TimeSpan.FromMilliseconds(5);
 
@@ -21,7 +22,7 @@ internal sealed class ChannelMessageQueue(Action<ChannelMessage> deliver, Func<b
 
     public void Add(ChannelMessage message) => _messages.Enqueue(message);
 
-    void IThreadPoolWorkItem.Execute()
+    void IPoolWork.Run()
     {
         var began = Stopwatch.GetTimestamp();
         do

@@ -1,4 +1,5 @@
 using System.Text;
+using RaftKv.Engine;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Watches;
@@ -12,7 +13,7 @@ namespace RaftKv.Redis.Channels;
 /// With <see cref="ChannelHub.InitialSetting"/>, each command has its own events. Without it, a batch has one typical event for each key, which
 /// reaches only channels and patterns that begin with <c>__key</c>: programs for earlier versions rely on that (KeyEventSettingTests).
 /// </summary>
-internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
+internal sealed partial class KeyEvents : IPoolWork, IDisposable
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
@@ -57,7 +58,7 @@ internal sealed partial class KeyEvents : IThreadPoolWorkItem, IDisposable
         pattern.IndexOfAny("*?[\\"u8) is var special and >= 0 && "__ke"u8.StartsWith(pattern[..special]);
 
     /// <summary>Begins to read changes. Returns at the first wait.</summary>
-    public void Execute() => _ = FollowAsync(_from, _stopped);
+    public void Run() => _ = FollowAsync(_from, _stopped);
 
     public void Dispose()
     {

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using RaftKv.Engine;
 
 namespace RaftKv.Redis.Connections;
 
@@ -9,7 +10,7 @@ namespace RaftKv.Redis.Connections;
 /// after it has released its role, so no wake-up is lost (RespConnectionTests).
 /// </summary>
 /// <param name="poolPump">Pump of the thread pool, which runs slow connections; null if this pump belongs to the pool.</param>
-internal sealed class ReplyPump(Action<IThreadPoolWorkItem> schedule, TimeProvider clock, ReplyPump? poolPump = null) : IThreadPoolWorkItem
+internal sealed class ReplyPump(Action<IThreadPoolWorkItem> schedule, TimeProvider clock, ReplyPump? poolPump = null) : IPoolWork
 {
     private static readonly TimeSpan MaxRunTime = TimeSpan.FromMilliseconds(5);
 
@@ -37,7 +38,7 @@ internal sealed class ReplyPump(Action<IThreadPoolWorkItem> schedule, TimeProvid
             schedule(this);
     }
 
-    void IThreadPoolWorkItem.Execute()
+    void IPoolWork.Run()
     {
         var began = clock.GetTimestamp();
         while (true)

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Engine.Sockets;
 using RaftKv.Hosting.Ports;
 using RaftKv.Redis.Commands;
@@ -153,5 +154,5 @@ internal sealed class RespServer : IClients
             ? _reactorOf(route.Group, session.Id) : null;
 
     private ConnectionSlots CreateSlots(int limit) =>
-        new("RESP", limit, Context.Logger, TimeProvider.System) { Logins = Context.RequiresToken ? new PendingLogins() : null };
+        new("RESP", limit, Context.Logger, GuardedTime.Instance) { Logins = Context.RequiresToken ? new PendingLogins() : null };
 }

@@ -2,6 +2,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Consensus.Transport;
+using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
@@ -76,7 +77,7 @@ internal sealed class ServerContext(IOperationExecutor executor, IKeyRouter keys
     public RespLimits Limits { get; init; } = new();
 
     /// <summary>Wall clock for TIME, and monotonic clock for timeouts of clients.</summary>
-    public TimeProvider Clock { get; init; } = TimeProvider.System;
+    public TimeProvider Clock { get; init; } = GuardedTime.Instance;
 
     /// <summary>Date by which tokens expire, milliseconds since the Unix epoch.</summary>
     public long WallTime => Hosting.Requests.WallTime.Of(executor);
@@ -102,9 +103,9 @@ internal sealed class ServerContext(IOperationExecutor executor, IKeyRouter keys
         _ => Publication.EncodeAnswer(Channels.Receive(question)),
     };
 
-    public AdministrationLog Administration { get; init; } = new(logger, TimeProvider.System);
+    public AdministrationLog Administration { get; init; } = new(logger, GuardedTime.Instance);
 
-    public LoginLimiter Logins { get; init; } = new(TimeProvider.System);
+    public LoginLimiter Logins { get; init; } = new(GuardedTime.Instance);
 
     /// <summary>Measures requests; null if they are not measured.</summary>
     public RequestMetrics? Metrics { get; init; }

@@ -1,6 +1,7 @@
 using System.Net;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
+using RaftKv.Engine;
 using RaftKv.Engine.Sockets;
 using RaftKv.Hosting.Metrics;
 using RaftKv.Hosting.Ports;
@@ -58,7 +59,7 @@ internal static class RespListeners
         yield return new SlowClientMonitor(server);
         yield return server.Context.TokenUses;
         if (certificate is not null)
-            yield return new CertificateWatch(certificate, TimeProvider.System, server.Context.Logger);
+            yield return new CertificateWatch(certificate, GuardedTime.Instance, server.Context.Logger);
     }
 
     /// <summary>Adds the instruments for the connections of each protocol, and for the certificate.</summary>

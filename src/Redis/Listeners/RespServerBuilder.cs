@@ -1,3 +1,4 @@
+using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Ports;
@@ -38,7 +39,7 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
         var (options, runtime, administrators) = (node.Options, node.Runtime, Administrators);
         var channels = new ChannelHub(runtime.Messages.BroadcastToOlder, isBehind: () => runtime.Messages.IsBroadcastBehind, logger: logger)
         {
-            Nodes = new NodeQuestions(runtime.Messages.FindAnsweringPeers, runtime.Messages.TryAsk, options.ElectionTimeout, TimeProvider.System),
+            Nodes = new NodeQuestions(runtime.Messages.FindAnsweringPeers, runtime.Messages.TryAsk, options.ElectionTimeout, GuardedTime.Instance),
             InitialSetting = InitialEvents,
         };
         var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, logger)

@@ -1,4 +1,5 @@
 using System.Text;
+using RaftKv.Engine;
 using RaftKv.Redis.Execution;
 using RaftKv.Redis.Protocol;
 using RaftKv.Redis.Scripts.Interpreter;
@@ -122,7 +123,7 @@ internal sealed partial class ScriptHost(ScriptService service, ScriptAttempt at
 }
 
 /// <summary>A task that completes on the thread pool, once a clock has been told to continue it.</summary>
-internal sealed class PoolTurn : TaskCompletionSource, IThreadPoolWorkItem
+internal sealed class PoolTurn : TaskCompletionSource, IPoolWork
 {
-    public void Execute() => SetResult();
+    void IPoolWork.Run() => SetResult();
 }

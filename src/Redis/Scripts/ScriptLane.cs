@@ -16,7 +16,7 @@ namespace RaftKv.Redis.Scripts;
 /// </summary>
 /// <remarks>Invariant: a job runs again only if its commit is known to have had no effect (ScriptTests).</remarks>
 /// <param name="route">The partition for which the lane was opened; null for a tenant's lane of long jobs.</param>
-internal sealed class ScriptLane(ScriptService service, string scope, PartitionRoute? route, long number) : IThreadPoolWorkItem
+internal sealed class ScriptLane(ScriptService service, string scope, PartitionRoute? route, long number) : IPoolWork
 {
     private const int MinSharedJobs = 8, MaxSharedJobs = 128;
 
@@ -69,7 +69,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
     /// <summary>True once the lane has looked at its queue. Only <see cref="ScriptLanes"/> uses it.</summary>
     public bool HasBegun { get; set; }
 
-    public void Execute() => _ = RunAsync();
+    void IPoolWork.Run() => _ = RunAsync();
 
     /// <summary>Ends the long job that runs, without any effect. False if none runs.</summary>
     public bool TryKill()

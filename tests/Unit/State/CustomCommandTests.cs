@@ -151,8 +151,10 @@ public sealed class CustomCommandTests : IDisposable
     }
 
     /// <summary>Another replica may have had enough memory, so the entry has no result here. Only the group halts.</summary>
-    [Fact]
-    public void A_call_without_enough_memory_is_a_defect_of_the_entry_and_not_of_the_node()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_call_without_enough_memory_is_a_defect_of_the_entry_and_not_of_the_node(bool isWrapped)
     {
         using var store = new MemoryStateStore();
         using var result = new PooledBuffer();
@@ -161,6 +163,9 @@ public sealed class CustomCommandTests : IDisposable
             ["allocate"] = (call, argument) =>
             {
                 call.Write(0, argument, Expiry.Keep);
+                // A sort wraps the exceptions of its comparison.
+                if (isWrapped)
+                    Array.Sort([int.MaxValue, int.MaxValue], static (length, _) => GC.AllocateArray<byte>(length).Length);
                 call.Reply(new byte[int.MaxValue]);
             },
         };

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Globalization;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
+using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 
@@ -61,7 +62,7 @@ internal sealed class RestoreApi(RestoreBackup restore)
             rate.MinDataRate = null;
         var id = query["id"].ToString();
         Report(id, new RestoreStatus());
-        using var body = _uploads[id] = new PatientStream(context.Request.Body, TimeProvider.System);
+        using var body = _uploads[id] = new PatientStream(context.Request.Body, GuardedTime.Instance);
         try
         {
             if (query["as"] is not ([] or [{ Length: > 0 }]))

@@ -1,3 +1,4 @@
+using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 
 namespace RaftKv.AspNetCore.Http;
@@ -9,7 +10,7 @@ internal sealed class SlowClientGuard(TimeProvider clock, params MemoryAccount.A
 
     /// <summary>Names the memory that the request holds from now on.</summary>
     public static void Begin(HttpContext context, params MemoryAccount.Allotment[] held) =>
-        context.Features.Set(new SlowClientGuard(TimeProvider.System, held));
+        context.Features.Set(new SlowClientGuard(GuardedTime.Instance, held));
 
     /// <summary>Waits until a piece of the body is received, or a piece of the response is sent.</summary>
     public static Task WaitAsync(HttpContext context, Task transfer) =>

@@ -545,7 +545,7 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
     {
         if (!Shutdown.TryBeginClose())
             return;
-        await _transportClosed.Value.ConfigureAwait(false);
+        await Shutdown.WaitForPartAsync(_transportClosed.Value).ConfigureAwait(false);
         await _driver.StopAsync("the node stopped").ConfigureAwait(false);
         _writer.Dispose();
         foreach (var store in _stores)

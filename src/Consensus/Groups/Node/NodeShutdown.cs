@@ -16,6 +16,11 @@ internal sealed partial class NodeShutdown(Shard[] shards, Action refuseRequests
 {
     private const string Removed = "this node was removed from the cluster";
 
+    private const string OutOfMemory = "the process ran out of memory, probably because its heap was full; the stored data is intact: "
+        + "give the process more memory or lower memoryBytes, and start it again";
+
+    private const int SecondsForLostTasks = 3;
+
     private readonly TaskCompletionSource<string> _failure = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool _isStopping;
     private volatile bool _isRemoved;
@@ -35,10 +40,20 @@ internal sealed partial class NodeShutdown(Shard[] shards, Action refuseRequests
     /// <summary>The reason why the node is about to stop or has stopped; null while it runs.</summary>
     public string? StopReason =>
         Volatile.Read(ref _disposed) != 0 ? "this node has stopped" : _isRemoved ? Removed
-        : _isStopping ? "this node is stopping" : null;
+        : IsOutOfMemory ? $"this node failed: {OutOfMemory}" : _isStopping ? "this node is stopping" : null;
 
     /// <summary>True if the node leads groups that another node may take over, after <see cref="PrepareStop"/>.</summary>
     public bool HasToTransfer => !_failure.Task.IsCompleted && shards.Any(s => s.Balancer.HasToTransfer);
+
+    private bool IsOutOfMemory => Failure is { IsCompleted: true, Result: OutOfMemory };
+
+    /// <summary>Returns the reason of a failure for the operator. The runtime's own text for a failed allocation names only a type.</summary>
+    public static string Describe(Exception failure) =>
+        failure.GetBaseException() is OutOfMemoryException and not InsufficientMemoryException ? OutOfMemory : failure.Message;
+
+    /// <summary>Waits until a part has stopped, but only briefly after a full heap: a task that cannot store its exception never ends.</summary>
+    public Task WaitForPartAsync(Task stopped) =>
+        IsOutOfMemory ? Task.WhenAny(stopped, Task.Delay(TimeSpan.FromSeconds(SecondsForLostTasks), Ambient.Time)) : stopped;
 
     /// <summary>Stops the node, because it is no longer a member.</summary>
     /// <param name="advice">The rest of the sentence for the operator.</param>
@@ -48,15 +63,15 @@ internal sealed partial class NodeShutdown(Shard[] shards, Action refuseRequests
         Fail(new InvalidOperationException($"{Removed}; {advice}"));
     }
 
-    /// <summary>Stops the node because of an error. Only the first error counts.</summary>
+    /// <summary>Stops the node because of an error. Only the first error counts. A call that a full heap interrupts can be repeated.</summary>
     public void Fail(Exception failure)
     {
+        var reason = Describe(failure);
         // Both precede the result, on which the application may exit.
         if (!Interlocked.Exchange(ref _hasLoggedFailure, true))
-            LogFailed(logger, failure, failure.Message);
+            LogFailed(logger, failure, reason);
         HasDamagedStore |= !_failure.Task.IsCompleted && failure is StoreDamagedException;
-        if (!_failure.TrySetResult(failure.Message))
-            return;
+        _failure.TrySetResult(reason);
         Refuse();
         SignalTransfersEnded();
     }

@@ -1,6 +1,8 @@
 using System.Globalization;
+using System.Runtime.ExceptionServices;
 using RaftKv.Consensus.Groups.Shards;
 using RaftKv.Consensus.Groups.Turns;
+using RaftKv.Engine;
 using RaftKv.Engine.Kernel;
 using RaftKv.Engine.Sockets;
 using RaftKv.Engine.Wal.Log;
@@ -22,6 +24,7 @@ internal sealed class ShardThread : IDisposable
     private readonly IClock _clock;
     private readonly string _name;
     private Thread? _thread;
+    private FullHeap.Watcher? _heap;
     private volatile string? _stopReason;
 
     public ShardThread(string name, IClock clock)
@@ -44,7 +47,9 @@ internal sealed class ShardThread : IDisposable
     /// <param name="onFailure">Called when a turn has thrown.</param>
     public void Start(Shard shard, WalWriter log, Action<Exception> onFailure)
     {
-        _thread = new Thread(() => Run(shard, log, onFailure)) { Name = _name, IsBackground = true };
+        _heap = new FullHeap.Watcher();
+        Action<Exception> stopFailed = failure => StopFailed(shard, failure, onFailure);
+        _thread = new Thread(() => Run(shard, log, stopFailed)) { Name = _name, IsBackground = true };
         _thread.Start();
     }
 
@@ -63,20 +68,23 @@ internal sealed class ShardThread : IDisposable
     {
         Reactor.Dispose();
         Times?.Dispose();
+        _heap?.Dispose();
     }
 
-    private void Run(Shard shard, WalWriter log, Action<Exception> onFailure)
+    private void Run(Shard shard, WalWriter log, Action<Exception> stopFailed)
     {
-        // Numbers and texts must be formatted in the same way on every node.
-        (CultureInfo.CurrentCulture, CultureInfo.CurrentUICulture) = (CultureInfo.InvariantCulture, CultureInfo.InvariantCulture);
         try
         {
+            // Numbers and texts must be formatted in the same way on every node.
+            (CultureInfo.CurrentCulture, CultureInfo.CurrentUICulture) = (CultureInfo.InvariantCulture, CultureInfo.InvariantCulture);
             Times = ThreadTimes.TryOpen();
             var watch = shard.Context.Watch;
             Reactor.Current = Reactor;
             Func<bool> mayWait = () => shard.Inbox.TryFallAsleep() && _stopReason is null;
             while (_stopReason is null)
             {
+                if (_heap!.Loss is { } loss)
+                    ExceptionDispatchInfo.Throw(loss);
                 shard.RunTurn();
                 OnTurn?.Invoke(shard.Number, shard.LastTurn);
                 // Messages and replies leave before this thread writes, so that peers write at the same time.
@@ -101,16 +109,20 @@ internal sealed class ShardThread : IDisposable
             }
 
             shard.Stop(_stopReason);
+            LeaveReactor();
         }
 #pragma warning disable CA1031 // any failure stops the node and ends the waiting requests
         catch (Exception failure)
 #pragma warning restore CA1031
         {
-            onFailure(failure);
-            StopFailed(shard, failure, onFailure);
-            ServeSockets();
+            FullHeap.Handle(stopFailed, failure);
+            while (!TryServeSockets() && _stopReason is null)
+                FullHeap.Pause();
         }
+    }
 
+    private void LeaveReactor()
+    {
         Reactor.Current = null;
         Reactor.RunPosted();
     }
@@ -118,9 +130,11 @@ internal sealed class ShardThread : IDisposable
     /// <summary>Stops a failed shard. No exception may end the process, which belongs to an application.</summary>
     private static void StopFailed(Shard shard, Exception failure, Action<Exception> onFailure)
     {
+        onFailure(failure);
+        var reason = $"the node failed: {NodeShutdown.Describe(failure)}";
         try
         {
-            shard.Stop($"the node failed: {failure.Message}");
+            shard.Stop(reason);
         }
 #pragma warning disable CA1031 // see above
         catch (Exception e)
@@ -132,15 +146,28 @@ internal sealed class ShardThread : IDisposable
 
     /// <summary>
     /// Serves the sockets of a failed node until it is stopped, so that clients learn the reason and connections can
-    /// end.
+    /// end. False after an exception.
     /// </summary>
-    private void ServeSockets()
+    private bool TryServeSockets()
     {
-        while (_stopReason is null)
+        try
         {
-            Reactor.RunPosted();
-            Reactor.Wait(LongestSleep, () => _stopReason is null);
-            Reactor.Dispatch();
+            Func<bool> mayWait = () => _stopReason is null;
+            while (_stopReason is null)
+            {
+                Reactor.RunPosted();
+                Reactor.Wait(LongestSleep, mayWait);
+                Reactor.Dispatch();
+            }
+
+            LeaveReactor();
+            return true;
+        }
+#pragma warning disable CA1031 // the node has reported its first failure
+        catch (Exception)
+#pragma warning restore CA1031
+        {
+            return false;
         }
     }
 }

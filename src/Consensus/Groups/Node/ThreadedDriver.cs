@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using DotNext.Threading;
 using RaftKv.Consensus.Groups.Shards;
+using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
 using RaftKv.Engine.Wal.Log;
@@ -59,20 +60,15 @@ internal sealed class ThreadedDriver : INodeDriver
         for (var i = 0; i < shards.Count; i++)
             _threads[i].Start(shards[i], log, onFailure);
         // Not a timer: the thread pool may be what the shards wait for.
-        new Thread(WatchTurns) { Name = "raftkv-watch", IsBackground = true }.Start();
+        new Thread(FullHeap.Restarting(WatchTurns)) { Name = "raftkv-watch", IsBackground = true }.Start();
     }
 
     public void RunInBackground(Action work)
     {
+        // Created first, because the stop would wait for ever for a count without work.
+        var counted = new CountedWork(work, _backgroundWork);
         _backgroundWork.AddCount();
-        ThreadPool.UnsafeQueueUserWorkItem(
-            work =>
-            {
-                work();
-                _backgroundWork.Signal();
-            },
-            work,
-            preferLocal: false);
+        ThreadPool.UnsafeQueueUserWorkItem(counted, preferLocal: false);
     }
 
     public async ValueTask StopAsync(string reason)
@@ -103,6 +99,21 @@ internal sealed class ThreadedDriver : INodeDriver
             foreach (var shard in _shards)
                 isBusy |= shard.Context.Watch.Check(_clock.Now);
             idleFor = isBusy ? TimeSpan.Zero : idleFor + interval;
+        }
+    }
+
+    private sealed class CountedWork(Action work, AsyncCountdownEvent count) : IPoolWork
+    {
+        public void Run()
+        {
+            try
+            {
+                work();
+            }
+            finally
+            {
+                count.Signal();
+            }
         }
     }
 }

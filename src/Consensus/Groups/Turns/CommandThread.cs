@@ -273,13 +273,13 @@ internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
 
     private void Run()
     {
-        // Custom commands must format numbers and texts in the same way on every node.
-        CultureInfo.CurrentCulture = CultureInfo.InvariantCulture;
-        CultureInfo.CurrentUICulture = CultureInfo.InvariantCulture;
         while (TryAwaitCommand())
         {
             try
             {
+                // Custom commands must format numbers and texts in the same way on every node. Setting a culture can fail in a full heap.
+                CultureInfo.CurrentCulture = CultureInfo.InvariantCulture;
+                CultureInfo.CurrentUICulture = CultureInfo.InvariantCulture;
                 using var listening = _listener is null ? null : Sometimes.Listen(_listener);
                 _command!();
             }

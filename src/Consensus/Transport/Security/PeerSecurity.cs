@@ -3,6 +3,7 @@ using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using Microsoft.Extensions.Logging;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
@@ -42,7 +43,7 @@ internal sealed class PeerSecurity : IDisposable
     private byte[] _content;
     private string? _lastProblem;
     private DateTime _warnedAt;
-    private Timer? _reloading;
+    private ITimer? _reloading;
 
     /// <summary>Reads the files.</summary>
     /// <exception cref="InvalidDataException">A file is not valid. The message is one sentence that names it.</exception>
@@ -74,7 +75,7 @@ internal sealed class PeerSecurity : IDisposable
         WarnOfLines(logger);
         WarnOfExpiry(logger);
         // Watching the files would miss changes: Kubernetes swaps a symbolic link of a directory above them.
-        _reloading = new Timer(_ => Reload(logger), null, ReloadInterval, ReloadInterval);
+        _reloading = GuardedTime.Instance.CreateTimer(_ => Reload(logger), null, ReloadInterval, ReloadInterval);
     }
 
     /// <summary>Uses the files' new content for later connections. If it is not valid, logs the reason and keeps the old content.</summary>

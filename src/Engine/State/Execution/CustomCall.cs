@@ -135,7 +135,7 @@ public sealed class CustomCall
             code(this, argument);
         }
         // A replica without memory must not decide what the others do not. The group halts; the node goes on.
-        catch (OutOfMemoryException e) when (_storeError is null)
+        catch (Exception e) when (_storeError is null && FullHeap.IsCauseOf(e))
         {
             throw new CustomCodeMemoryException(e);
         }

@@ -56,13 +56,18 @@ internal sealed class StoreCheckpointer(
         for (var wait = default(SpinWait); !kv.TryInitiateHybridLogCheckpoint(out token, CheckpointType.FoldOver); wait.SpinOnce())
         {
             Invariant.That(writer is not null, "FASTER is taking a checkpoint that the store did not ask for");
+            device.ThrowIfFailed();
             session.Refresh();
         }
 
         // This thread is the only one that writes, and it is between two entries. The loop waits for the current reads of other threads,
         // which takes microseconds: a thread that waits for the disk has left FASTER's epoch (HybridLogDevice.ReadAsync).
         while (kv.SystemState.Phase is not (Phase.WAIT_FLUSH or Phase.PERSISTENCE_CALLBACK or Phase.REST))
+        {
+            device.ThrowIfFailed();
             session.Refresh();
+        }
+
         Invariant.That(kv.Log.TailAddress == tail, $"the log grew from {tail} to {kv.Log.TailAddress} while a checkpoint began");
         _current = _last with
         {

@@ -109,6 +109,26 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
         return Interlocked.CompareExchange(ref _failure, failure, null) ?? failure;
     }
 
+    /// <summary>
+    /// Handles an exception at the entry or exit of the epoch, where any thread runs FASTER's deferred actions. A flush or an eviction is then
+    /// lost, and the thread is still in the epoch, so the next checkpoint would wait for ever.
+    /// </summary>
+    public void FailInEpoch(Exception cause)
+    {
+        Fail(cause);
+        while (epoch.ThisInstanceProtected())
+        {
+            try
+            {
+                epoch.Suspend();
+            }
+            catch (OutOfMemoryException)
+            {
+                // Each attempt removes another deferred action.
+            }
+        }
+    }
+
     /// <summary>Throws <see cref="Failure"/> if it is set.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public void ThrowIfFailed()

@@ -60,7 +60,7 @@ internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte,
     public byte* PointerTo(long address) => (byte*)_ring.AddressOf(address & (_ringBytes - 1));
 
     /// <summary>Keeps the memory from the head on, as read within the scope, until the scope ends. The thread must not wait meanwhile.</summary>
-    public Protection Protect() => new(_device.Epoch);
+    public Protection Protect() => new(_device);
 
     /// <summary>
     /// Copies an immutable part of one page, from the memory or the disk. The address is the start of a block. False if the disk has failed
@@ -111,20 +111,38 @@ internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte,
     public readonly ref struct Protection
     {
         private readonly EpochSlot _slot;
-        private readonly LightEpoch _epoch;
+        private readonly HybridLogDevice _device;
 
-        public Protection(LightEpoch epoch)
+        public Protection(HybridLogDevice device)
         {
             _slot = EpochSlot.Hold();
-            _epoch = epoch;
-            epoch.Resume();
+            _device = device;
+            try
+            {
+                device.Epoch.Resume();
+            }
+            catch (OutOfMemoryException e)
+            {
+                device.FailInEpoch(e);
+                throw;
+            }
+
             MemoryOrder.FullBarrier();
         }
 
         public void Dispose()
         {
             Volatile.ReadBarrier();
-            _epoch.Suspend();
+            try
+            {
+                _device.Epoch.Suspend();
+            }
+            catch (OutOfMemoryException e)
+            {
+                _device.FailInEpoch(e);
+                throw;
+            }
+
             _slot.Dispose();
         }
     }

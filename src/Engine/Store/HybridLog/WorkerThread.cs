@@ -44,9 +44,25 @@ internal sealed class WorkerThread : IDisposable
         _thread.Join();
     }
 
+    /// <summary>Waits for the next action, which allocates. Returns null after the last one.</summary>
+    private Action? Take()
+    {
+        while (true)
+        {
+            try
+            {
+                return _queue.TryTake(out var action, Timeout.Infinite) ? action : null;
+            }
+            catch (OutOfMemoryException)
+            {
+                FullHeap.Pause();
+            }
+        }
+    }
+
     private void Run()
     {
-        foreach (var action in _queue.GetConsumingEnumerable())
+        while (Take() is { } action)
         {
             try
             {

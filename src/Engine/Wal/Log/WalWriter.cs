@@ -51,6 +51,7 @@ public sealed class WalWriter : IDisposable
     private readonly List<WalBatch> _pending = [];
     private readonly HashSet<IWalCompletion> _refusedTargets = new(ReferenceEqualityComparer.Instance);
     private readonly Action<IOException?> _onWritten;
+    private readonly Action<Exception> _failSegments, _failPending;
     private readonly UpkeepCompletion _upkeepCompletion;
 
     /// <summary>The batch posted last. Each batch links to the one before it.</summary>
@@ -85,7 +86,7 @@ public sealed class WalWriter : IDisposable
     {
         ArgumentNullException.ThrowIfNull(log);
         _log = log;
-        _onWritten = OnWritten;
+        (_onWritten, _failSegments, _failPending) = (OnWritten, log.FailSegments, FailPending);
         _upkeepCompletion = new UpkeepCompletion(log);
     }
 
@@ -133,7 +134,8 @@ public sealed class WalWriter : IDisposable
         Invariant.That(_thread is null, "the writer was started already");
         _writes = writes;
         _log.OnBackgroundWork = () => _wake.Set();
-        _thread = new Thread(RunThread) { IsBackground = true, Name = "raftkv-log" };
+        Action<WalWriter> run = static writer => writer.RunThread();
+        _thread = new Thread(() => FullHeap.Guard(run, this)) { IsBackground = true, Name = "raftkv-log" };
         _thread.Start();
     }
 
@@ -175,8 +177,8 @@ public sealed class WalWriter : IDisposable
     public void Finish()
     {
         StopThread();
-        // A failed shard has left a write.
-        if (HasWriteInFlight)
+        // A failed shard has left a write, or a step after which the log's index may differ from its files.
+        if (HasWriteInFlight || _user != Nobody)
             return;
         while (HasPostedBatches && _failure is null)
             RunOnce();
@@ -312,7 +314,7 @@ public sealed class WalWriter : IDisposable
         catch (Exception e)
 #pragma warning restore CA1031
         {
-            _log.FailSegments(e);
+            FullHeap.Handle(_failSegments, e);
             return false;
         }
     }
@@ -337,8 +339,7 @@ public sealed class WalWriter : IDisposable
         catch (Exception e)
 #pragma warning restore CA1031
         {
-            (_failure, _inFlightCount) = (e, 0);
-            CompleteBatches(_pending.Count, e);
+            FullHeap.Handle(_failPending, e);
             Release(shard);
         }
 
@@ -349,6 +350,14 @@ public sealed class WalWriter : IDisposable
             writes.Wake();
         else
             StartWrites(shard);
+    }
+
+    private void FailPending(Exception failure)
+    {
+        (_failure, _inFlightCount) = (failure, 0);
+        // The exception can have come between the completions of two batches.
+        _pending.RemoveAll(static batch => batch.Target is null);
+        CompleteBatches(_pending.Count, failure);
     }
 
     private void StopThread()

@@ -1,10 +1,11 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Remote;
 
 /// <summary>A request that a node executes for the client, and that no session makes safe to repeat.</summary>
-internal sealed class NodeCall(RequestType type, ClientClock clock) : Operation, IThreadPoolWorkItem
+internal sealed class NodeCall(RequestType type, ClientClock clock) : Operation, IPoolWork
 {
     private readonly TaskCompletionSource _ended = new();
 
@@ -21,7 +22,7 @@ internal sealed class NodeCall(RequestType type, ClientClock clock) : Operation,
 
     public Task Ended => _ended.Task;
 
-    public void Execute() => _ended.SetResult();
+    void IPoolWork.Run() => _ended.SetResult();
 
     protected internal override void OnCompleted() => clock.Continue(this);
 }

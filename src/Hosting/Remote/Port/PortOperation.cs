@@ -5,6 +5,7 @@ using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Consensus.Transport;
+using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
@@ -19,7 +20,7 @@ using RaftKv.Hosting.Requests;
 namespace RaftKv.Hosting.Remote;
 
 /// <summary>The request of a client on its way through the node. Its end sends the answer. Pooled.</summary>
-internal sealed class PortOperation : Operation, IRemoteCaller, IThreadPoolWorkItem
+internal sealed class PortOperation : Operation, IRemoteCaller, IPoolWork
 {
     /// <summary>Nanoseconds for which a node keeps a request, whose client may be gone. A client with more time sends it again.</summary>
     private const long LongestStay = 60_000_000_000;
@@ -240,7 +241,7 @@ internal sealed class PortOperation : Operation, IRemoteCaller, IThreadPoolWorkI
     }
 
     /// <summary>Runs the request again, now that its result has memory.</summary>
-    void IThreadPoolWorkItem.Execute()
+    void IPoolWork.Run()
     {
         var limit = CommandLink.LimitFor(NeededBytes);
         _lackedBytes = 0;

@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
@@ -14,7 +15,7 @@ namespace RaftKv.Hosting.Remote;
 /// the record, and so do those behind it.
 /// Invariant: requests reach their groups in the order of their arrival.
 /// </remarks>
-internal sealed class PortTenant(PortRequests requests, string name) : IThreadPoolWorkItem
+internal sealed class PortTenant(PortRequests requests, string name) : IPoolWork
 {
     private const long LookupTime = 1_000_000_000;
 
@@ -46,7 +47,7 @@ internal sealed class PortTenant(PortRequests requests, string name) : IThreadPo
     }
 
     /// <summary>Continues after a look-up.</summary>
-    public void Execute()
+    void IPoolWork.Run()
     {
         lock (_gate)
         {

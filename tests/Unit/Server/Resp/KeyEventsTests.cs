@@ -45,7 +45,7 @@ public sealed class KeyEventsTests : IDisposable
         _group.Fault = operation => CommandEnvelope.Kind(operation.Command.Span) == CommandKind.Watch && ++read % answers == 0
             ? (OperationStatus.Unavailable, "nobody leads") : null;
         using var events = new KeyEvents(_hub, "t", Watch, position, TimeProvider.System, NullLogger.Instance);
-        events.Execute();
+        events.Run();
         var (told, written, readBefore) = (new List<string>(), new List<string>(), 0);
         while (told.Count < Keys)
         {
@@ -79,7 +79,7 @@ public sealed class KeyEventsTests : IDisposable
         {
             FindBeginning = () => "beginning",
         };
-        events.Execute();
+        events.Run();
         foreach (var expected in keys)
         {
             string? key = null;
@@ -113,7 +113,7 @@ public sealed class KeyEventsTests : IDisposable
                 throw new ArgumentException("planted by the test");
         });
         // The watch never waits.
-        events.Execute();
+        events.Run();
         Assert.Equal(["a", "b", "c"], seen);
         Assert.Equal("Error: keyspace notifications of tenant t were skipped after an internal error", Assert.Single(log.Lines));
 
@@ -136,7 +136,7 @@ public sealed class KeyEventsTests : IDisposable
         Assert.Equal(type, KeyKinds.NameOf(kind));
         _hub.Subscribe("t", _subscriber, "__keyspace@0__:k"u8.ToArray(), isPattern: false);
         using var events = new KeyEvents(_hub, "t", Watch, null, TimeProvider.System, NullLogger.Instance);
-        events.Execute();
+        events.Run();
         Assert.Equal(name, TryTake());
 
         async IAsyncEnumerable<ChangeBatch> Watch(string? from, [EnumeratorCancellation] CancellationToken stopped)

@@ -1,0 +1,133 @@
+using System.Runtime.ExceptionServices;
+
+namespace RaftKv.Engine;
+
+/// <summary>
+/// Keeps a failed allocation on a node's thread, timer or pool work from ending the process, which belongs to an application. Thread-safe.
+/// </summary>
+/// <remarks>
+/// Invariant: no work is lost unnoticed. It may have been a reply or the renewal of a timer, so all running nodes fail (FullHeapTests).
+/// This class must have no static constructor: one that fails in a full heap fails for ever.
+/// </remarks>
+public static class FullHeap
+{
+    private const int PauseMilliseconds = 100, ProbeBytes = 64 << 10;
+
+    /// <summary>Milliseconds after which a heap that is still full ends the process, because no failure can be reported.</summary>
+    private const int LongestWait = 30_000;
+
+    private static int s_watchers;
+    private static int s_losses;
+    private static Exception? s_lastLoss;
+    private static Func<Exception, bool>? s_processGuard;
+
+    /// <summary>True if an exception is a failed allocation, or wraps one.</summary>
+    public static bool IsCauseOf(Exception? failure) => failure is not null && (failure is OutOfMemoryException || IsCauseOf(failure.InnerException));
+
+    /// <summary>Filters an exception that would end the process. True if it is a failed allocation that a <see cref="Watcher"/> reports.</summary>
+    public static bool TryReport(Exception failure)
+    {
+        if (!IsCauseOf(failure) || Volatile.Read(ref s_watchers) == 0)
+            return false;
+        GuardProcess();
+        s_lastLoss = failure;
+        Interlocked.Increment(ref s_losses);
+        return true;
+    }
+
+    /// <summary>Allows <see cref="GuardProcess"/>, which then needs no memory.</summary>
+    /// <remarks>A thread outside the pool would end silently, and it could be the one that fires all timers.</remarks>
+    public static void PrepareProcessGuard() => s_processGuard = static e => Thread.CurrentThread.IsThreadPoolThread && TryReport(e);
+
+    /// <summary>
+    /// Makes <see cref="TryReport"/> the process's handler of unhandled exceptions. Nothing else catches a failed allocation of an await.
+    /// A process can set only one such handler, so call this only when the heap is nearly full: the application has set its own by then.
+    /// </summary>
+    public static void GuardProcess()
+    {
+        try
+        {
+            if (Interlocked.Exchange(ref s_processGuard, null) is { } guard)
+                ExceptionHandling.SetUnhandledExceptionHandler(guard);
+        }
+        catch (Exception e) when (e is InvalidOperationException or OutOfMemoryException)
+        {
+            // The process has a handler already.
+            return;
+        }
+    }
+
+    /// <summary>Runs work that has no caller to throw to.</summary>
+    public static void Guard<T>(Action<T> work, T state)
+    {
+        try
+        {
+            work(state);
+        }
+        catch (Exception e) when (TryReport(e))
+        {
+            return;
+        }
+    }
+
+    /// <summary>Returns the body of a thread that starts its loop again after a failed allocation. That must lose no work.</summary>
+    public static ThreadStart Restarting(Action loop) => () =>
+    {
+        while (true)
+        {
+            try
+            {
+                loop();
+                return;
+            }
+            catch (OutOfMemoryException)
+            {
+                Pause();
+            }
+        }
+    };
+
+    /// <summary>Calls the handler of a failure when the heap has room, and again if it fails for lack of memory. Blocks.</summary>
+    /// <param name="handler">Must have been created before the failure: even a static lambda is allocated at its first use.</param>
+    public static void Handle(Action<Exception> handler, Exception failure)
+    {
+        if (IsCauseOf(failure))
+            GuardProcess();
+        for (var end = Environment.TickCount64 + LongestWait; ; Pause())
+        {
+            try
+            {
+                // A handler runs static constructors, which get no second attempt.
+                GC.KeepAlive(GC.AllocateUninitializedArray<byte>(ProbeBytes));
+                handler(failure);
+                return;
+            }
+            catch (Exception e) when (IsCauseOf(e))
+            {
+                if (Environment.TickCount64 >= end)
+                    Environment.FailFast("a RaftKv node has failed, and the process stays out of memory; the stored data is intact");
+            }
+        }
+    }
+
+    /// <summary>Blocks between two attempts, each of which costs a full collection.</summary>
+    public static void Pause() => Thread.Sleep(PauseMilliseconds);
+
+    /// <summary>Learns of the work that is lost between its creation and its disposal.</summary>
+    public sealed class Watcher : IDisposable
+    {
+        private readonly int _earlierLosses = Volatile.Read(ref s_losses);
+        private bool _isDisposed;
+
+        public Watcher() => Interlocked.Increment(ref s_watchers);
+
+        /// <summary>The exception with which work was lost; null if none was.</summary>
+        public Exception? Loss => Volatile.Read(ref s_losses) == _earlierLosses ? null : s_lastLoss;
+
+        public void Dispose()
+        {
+            if (!Interlocked.Exchange(ref _isDisposed, true))
+                Interlocked.Decrement(ref s_watchers);
+        }
+    }
+}

@@ -1,0 +1,83 @@
+using System.CommandLine;
+using System.Runtime.ExceptionServices;
+using RaftKv.Engine;
+using RaftKv.Hosting;
+
+namespace RaftKv.Tests.Jepsenish.Scenarios;
+
+/// <summary>The application of <see cref="FullHeapTests"/>. It makes its node run out of memory, and prints the node's failure.</summary>
+internal static class FullHeapApplication
+{
+    public const string Name = "full-heap";
+
+    public static Command Create()
+    {
+        var place = new Argument<string>("place").AcceptOnlyFromAmong("shard", "timer", "pool");
+        var port = new Argument<int>("port");
+        var command = new Command(Name) { place, port };
+        command.Hidden = true;
+        command.SetAction((parsed, _) => RunAsync(parsed.GetValue(place)!, parsed.GetValue(port)));
+        return command;
+    }
+
+    public static RaftKvOptions OptionsFor(string directory, int port) =>
+        new() { NodeName = "n1", DataDirectory = Path.Combine(directory, "data"), Members = [new("n1", $"127.0.0.1:{port}")] };
+
+    private static async Task RunAsync(string place, int port)
+    {
+        AppContext.SetSwitch("RaftKv.DisableWarmUp", true);
+        var node = await RaftKvNode.StartAsync(OptionsFor(Environment.CurrentDirectory, port));
+        await node.FirstReady;
+        await node.DefaultTenant.PutAsync("place", place);
+        using var timer = Ambient.Time.CreateTimer(AllocateTooMuch, null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        if (place == "timer")
+            timer.Change(TimeSpan.Zero, Timeout.InfiniteTimeSpan);
+        else if (place == "pool")
+            Ambient.Post(AllocateTooMuch, place);
+        else
+            FailShardInFullHeap(node);
+        Console.WriteLine(await node.Failure);
+        // Like the runtime, which throws the failure of an await outside of any code of the node.
+        using var watcher = new FullHeap.Watcher();
+        ThreadPool.QueueUserWorkItem(AllocateTooMuch);
+        SpinWait.SpinUntil(() => place == "shard" || watcher.Loss is not null);
+        await node.DisposeAsync();
+    }
+
+    private static void AllocateTooMuch(object? state) => GC.KeepAlive(new byte[1 << 30]);
+
+    /// <summary>Fills the heap to its last byte, and keeps it full until the handler of the shard's failure has tried to allocate.</summary>
+    private static void FailShardInFullHeap(RaftKvNode node)
+    {
+        // This handler takes the place of the node's, so that the node's own threads must not rely on one.
+        ExceptionHandling.SetUnhandledExceptionHandler(static _ => Thread.CurrentThread.Name is not ['r', 'a', 'f', 't', ..]);
+        var held = new object[100_000];
+        var collections = int.MaxValue;
+        var release = new Thread(() =>
+        {
+            while (!node.Failure.IsCompleted && GC.CollectionCount(GC.MaxGeneration) - Volatile.Read(ref collections) < 30)
+                Thread.Yield();
+            Array.Clear(held);
+        });
+        release.Start();
+        node.Runtime.Shards[0].Inbox.Post(() =>
+        {
+            for (var (count, size) = (0, 1 << 20); ; size /= 4)
+            {
+                if (size == 0)
+                    Volatile.Write(ref collections, GC.CollectionCount(GC.MaxGeneration));
+                try
+                {
+                    while (count < held.Length)
+                        held[count++] = new byte[size];
+                    AllocateTooMuch(null);
+                }
+                catch (OutOfMemoryException) when (size > 0)
+                {
+                    // Shorter arrays still fit.
+                }
+            }
+        });
+        release.Join();
+    }
+}
