@@ -18,7 +18,7 @@ public sealed record WalOptions
 
     /// <summary>
     /// Bytes of segment 1. Each following segment is twice as large, up to <see cref="SegmentSize"/>, so that a new
-    /// node need not write hundreds of MiB of zeros. Defaults to 4 MiB.
+    /// node need not write hundreds of MiB of zeros. With <see cref="MinSegmentSize"/>, a quiet log returns to this size. Defaults to 4 MiB.
     /// </summary>
     public int FirstSegmentSize { get; init => field = Size(value); } = 4 << 20;
 
@@ -66,6 +66,10 @@ public sealed record WalOptions
     /// <summary>Returns the size to which segments grow in a log with this many bytes of live records.</summary>
     internal long FullSizeFor(long liveBytes) =>
         Math.Min(SegmentSize, Math.Max(MinSegmentSize ?? SegmentSize, 1L << BitOperations.Log2((ulong)liveBytes / 8)));
+
+    /// <summary>Returns the size of segments that suffices for a quiet log with this many bytes of live records.</summary>
+    internal long QuietSizeFor(long liveBytes) => Math.Max(
+        Math.Min(FirstSegmentSize, MinSegmentSize ?? SegmentSize), (long)BitOperations.RoundUpToPowerOf2((ulong)(liveBytes + (liveBytes / 4))));
 
     private static int Size(int value, [CallerMemberName] string option = "") =>
         Allowed.If(value is >= 8192 and <= 1 << 30 && value % 4096 == 0, value, $"a multiple of 4096 from 8192 to {1 << 30}", option);

@@ -15,6 +15,7 @@ public class LogSizeTests : WalFixture
     private static readonly WalOptions Large = new() { SegmentSize = 1 << 20, StepBytes = 16 << 10 };
 
     private ulong _last;
+    private long _now;
 
     [Fact]
     public void The_vote_of_an_idle_group_does_not_keep_the_segments_of_a_busy_one()
@@ -36,6 +37,46 @@ public class LogSizeTests : WalFixture
         Assert.Equal(Largest, log.Index.Segments[^1].Size);
         WriteAndDrop(log, 1500);
         Assert.InRange(Files.Used, 0, 8 * Smallest);
+    }
+
+    [Theory]
+    [InlineData(9, false)]
+    [InlineData(20, true)]
+    public void A_quiet_log_returns_the_space_of_a_load(int seconds, bool isReturned)
+    {
+        Rest(OpenAfterLoad(), seconds);
+        Assert.Equal(isReturned, Files.Used < 4 * Smallest);
+    }
+
+    [Fact]
+    public void A_quiet_log_keeps_a_reserve_for_copies_of_its_live_records()
+    {
+        var log = OpenAfterLoad(kept: 10);
+        Rest(log, 20);
+        Assert.InRange(Files.ReadAll(SegmentPath(log.Index.Segments[^1].Number + 2)).Length, log.Index.LiveBytes, Largest / 2);
+    }
+
+    [Fact]
+    public void A_log_survives_a_power_cut_at_each_step_of_shrinking()
+    {
+        for (var step = 1; ; step++)
+        {
+            (Files, _last) = (new SimulatedFileSystem("/node"), 0);
+            var log = OpenAfterLoad();
+            Files.CrashAtOperation(Files.Operations + step);
+            if (Record.Exception(() => Rest(log, 20)) is not { } crash)
+            {
+                Assert.InRange(step, 10, 100);
+                return;
+            }
+
+            Assert.IsType<SimulatedCrashException>(crash);
+            Files = Files.Crash((ulong)step);
+            log = Open(Following);
+            Assert.Equal((5UL, _last), (log.Recovery.Groups[2].Term, log.Recovery.Groups[1].StartIndex));
+            Write(log, 2 * Smallest);
+            Assert.Equal(Payload(1, _last, 1, 2 * Smallest), Read(Open(Following), 1, _last, _last)[0].Payload.ToArray());
+        }
     }
 
     [Fact]
@@ -86,6 +127,26 @@ public class LogSizeTests : WalFixture
         Assert.Throws<IOException>(() => WriteAheadLog.Open(files, Home, Large, Identity));
     }
 
+    private WriteAheadLog OpenAfterLoad(ulong kept = 0)
+    {
+        var log = Open(Following with { Clock = () => _now });
+        log.Write(HardState(2, 5, 1));
+        for (var i = 0; i < 300; i++)
+            Write(log, 5000);
+        log.Write(Start(1, _last - kept, 1));
+        Tend(log);
+        return log;
+    }
+
+    private void Rest(WriteAheadLog log, int seconds)
+    {
+        for (var i = 0; i < seconds; i++)
+        {
+            _now += 1_000_000_000;
+            Tend(log);
+        }
+    }
+
     private void WriteAndDrop(WriteAheadLog log, int entries)
     {
         for (var i = 0; i < entries; i++)
@@ -99,6 +160,11 @@ public class LogSizeTests : WalFixture
     {
         _last++;
         log.Write(Entries(1, _last, _last, size: size));
+        Tend(log);
+    }
+
+    private static void Tend(WriteAheadLog log)
+    {
         while (log.RunBackgroundStep() || log.Compact() || log.Seal())
         {
         }

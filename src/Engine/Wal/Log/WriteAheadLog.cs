@@ -38,6 +38,7 @@ public sealed class WriteAheadLog : IDisposable
     private readonly WalFrameEncoder _encoder;
     private readonly WalReader _reader;
     private readonly WalCompactor _compactor;
+    private readonly WalActivity? _activity;
     private readonly long _compactAbove;
     private readonly WalBatch _empty = new();
     private readonly List<WalSegment> _removed = [];
@@ -72,6 +73,7 @@ public sealed class WriteAheadLog : IDisposable
         _current = _index.Segments[^1];
         _announcedFirst = _index.Segments[0].Number;
         _encoder = new WalFrameEncoder(_index, options.MaxFrameBytes);
+        _activity = options.MinSegmentSize is null ? null : new WalActivity(options);
         _reader = new WalReader(_index);
         _compactAbove = Math.Max(Math.Min(options.RewriteAboveBytes, allocator.FreeBytes / 8), 4L * options.SegmentSize);
         _compactor = new WalCompactor(_index, options.MinSegmentSize is null ? _compactAbove : null, options.StepBytes);
@@ -138,8 +140,11 @@ public sealed class WriteAheadLog : IDisposable
         set => _index.OnDamaged = value;
     }
 
-    /// <summary>True if the current segment is damaged and another one is ready.</summary>
-    private bool MustLeaveSegment => _index.IsLastDamaged && _allocator.ReadyCount > 1;
+    /// <summary>True if the current segment is damaged or oversized, and another one is ready.</summary>
+    private bool MustLeaveSegment => (_index.IsLastDamaged || IsOversized) && _allocator.ReadyCount > 1;
+
+    /// <summary>True if a load has left a long segment to a quiet log, and compaction would free it at once.</summary>
+    private bool IsOversized => _current.Size > _allocator.QuietSize && _index.LiveBytes <= _current.Size / 32;
 
     /// <summary>
     /// True if less space is free than the segments of idle groups may occupy.
@@ -377,6 +382,8 @@ public sealed class WriteAheadLog : IDisposable
     /// </summary>
     public bool RunBackgroundStep()
     {
+        if (_activity is not null)
+            _allocator.SetQuiet(_activity.Update(Volatile.Read(ref _bytes)));
         if ((_allocator.ReadyCount > 0 && _compactor.TryReadAhead()) || _allocator.RunStep() || _compactor.TryReadAhead())
             return true;
         if (Volatile.Read(ref _bytes) - _savedAt >= SavedSteps * (long)_options.StepBytes)

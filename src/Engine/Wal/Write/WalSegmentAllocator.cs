@@ -56,6 +56,8 @@ internal sealed class WalSegmentAllocator : IDisposable
     /// <summary>Recent peak of the log's live bytes. It falls slowly, because files are reused only while the size of segments stays.</summary>
     private long _peakLiveBytes;
 
+    private long _quietSize = long.MaxValue;
+
     public WalSegmentAllocator(
         IFileSystem files, string directory, WalOptions options, WalIdentity identity, ulong next, IEnumerable<WalSegment> ready, WalIndex index)
     {
@@ -94,6 +96,11 @@ internal sealed class WalSegmentAllocator : IDisposable
     /// <summary>True if the space of the kept segments is needed.</summary>
     private bool IsDiskTight => IsDiskFull || FreeBytes < 2L * MaxKept * _options.SegmentSize;
 
+    /// <summary>Size that suffices for the segments of a quiet log; <see cref="long.MaxValue"/> for a busy one. Any thread.</summary>
+    public long QuietSize => Volatile.Read(ref _quietSize);
+
+    private bool ShouldKeepFiles => !IsDiskTight && QuietSize == long.MaxValue;
+
     private long FullSize => _options.FullSizeFor(_peakLiveBytes);
 
     /// <summary>Number of zeroed parts of segments. Any thread.</summary>
@@ -124,6 +131,16 @@ internal sealed class WalSegmentAllocator : IDisposable
         }
     }
 
+    /// <summary>
+    /// Lets a quiet log give up the space that a load has needed. The reserved segment still has room for copies of all live records, and
+    /// keeps its size on a tight disk. Called like <see cref="RunStep"/>.
+    /// </summary>
+    public void SetQuiet(bool isQuiet)
+    {
+        lock (_queues)
+            Volatile.Write(ref _quietSize, isQuiet && !IsDiskTight ? _options.QuietSizeFor(_index.LiveBytes) : long.MaxValue);
+    }
+
     /// <summary>Takes back segments that the log no longer needs.</summary>
     public void Retire(List<WalSegment> segments)
     {
@@ -143,7 +160,7 @@ internal sealed class WalSegmentAllocator : IDisposable
         try
         {
             RepairReady();
-            if ((ReadyCount < Target && TryPrepare(out var isDone)) ? isDone : (TryKeep() || DeleteSurplus()))
+            if ((ReadyCount < Target && TryPrepare(out var isDone)) ? isDone : (TryKeep() || DeleteSurplus() || TryShortenReady()))
                 return true;
             Volatile.Write(ref _freeBytes, _files.FreeBytes(_directory));
             return false;
@@ -337,7 +354,7 @@ internal sealed class WalSegmentAllocator : IDisposable
     private void Begin()
     {
         UpdateFullSize();
-        var size = Math.Min(_options.SizeOf(_next), FullSize);
+        var size = Math.Min(_options.SizeOf(_next), Math.Min(FullSize, QuietSize));
         var unfinished = Path.Combine(_directory, WalSegmentHeader.UnfinishedName(_next));
         IFile file;
         if ((TryTake(_kept, size) ?? TryTake(_retired, size)) is { } old)
@@ -414,7 +431,7 @@ internal sealed class WalSegmentAllocator : IDisposable
     /// </summary>
     private bool TryKeep()
     {
-        if (_kept.Count == MaxKept || IsDiskTight || TryTake(_retired, FullSize) is not { } segment)
+        if (_kept.Count == MaxKept || !ShouldKeepFiles || TryTake(_retired, FullSize) is not { } segment)
             return false;
         var path = Path.Combine(_directory, WalSegmentHeader.KeptName(segment.Number));
         if (segment.Path != path && !TryRecycle(segment, path))
@@ -443,7 +460,7 @@ internal sealed class WalSegmentAllocator : IDisposable
 
     private bool DeleteSurplus()
     {
-        if ((TryTake(_retired, 0) ?? (IsDiskTight ? TryTake(_kept, 0) : null)) is not { } segment)
+        if ((TryTake(_retired, 0) ?? (ShouldKeepFiles ? null : TryTake(_kept, 0))) is not { } segment)
             return _obsolete.DeletePostponed();
         try
         {
@@ -457,6 +474,25 @@ internal sealed class WalSegmentAllocator : IDisposable
         }
 
         segment.File.Dispose();
+        return true;
+    }
+
+    /// <summary>Cuts zeros off a ready segment. The log may take it meanwhile, and recovery accepts either length.</summary>
+    private bool TryShortenReady()
+    {
+        if (QuietSize == long.MaxValue)
+            return false;
+        WalSegment? segment;
+        lock (_queues)
+        {
+            segment = _ready.FirstOrDefault(ready => ready.Size > QuietSize);
+            if (segment is null)
+                return false;
+            segment.Size = QuietSize;
+        }
+
+        segment.File.SetLength(segment.Size);
+        segment.File.SyncData();
         return true;
     }
 
