@@ -102,7 +102,7 @@ public interface IStateStore : IDisposable
     /// </summary>
     bool HasReclaimableSpace => false;
 
-    /// <summary>Notes that the shard has time for compaction and checkpoints. It can set <see cref="HasReclaimableSpace"/>.</summary>
+    /// <summary>Notes that the shard has time for checkpoints that free space. It can set <see cref="HasReclaimableSpace"/>.</summary>
     void OnSpareTime()
     {
     }

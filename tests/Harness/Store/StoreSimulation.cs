@@ -10,7 +10,7 @@ using RaftKv.Tests.Harness.Io;
 namespace RaftKv.Tests.Harness.Store;
 
 /// <summary>
-/// Compares a store with one in memory that never crashes, in a random run: entries, checkpoints, snapshots,
+/// Compares a store with one in memory that never crashes, in a random run: entries, checkpoints, spare time, snapshots,
 /// direct reads, installations and dropped groups. Power cuts, kills and failed syncs can happen at any operation of the disk.
 /// After recovery, the missing entries are applied again. Damaged bits must be found or be harmless.
 /// </summary>
@@ -138,9 +138,24 @@ public sealed class StoreSimulation : IDisposable
             case < 270:
                 BeginOrEndDirectReads();
                 break;
+            case < 290:
+                UseSpareTime();
+                break;
             default:
                 Change();
                 break;
+        }
+    }
+
+    /// <summary>Runs some turns of a shard that has no entries.</summary>
+    private void UseSpareTime()
+    {
+        for (var turns = _random.Between(1, 12); turns > 0; turns--)
+        {
+            _store.OnSpareTime();
+            if (_store.HasReclaimableSpace && _store.ReclaimSpace())
+                BeginCheckpoint();
+            PollCheckpoint();
         }
     }
 

@@ -40,17 +40,19 @@ public class CheckpointScheduleTests
         Assert.Equal(interval, entries << 20);
     }
 
-    [Fact]
-    public void One_more_checkpoint_follows_a_late_one_in_spare_time()
+    [Theory]
+    [InlineData(Most / 2, 2 * Second)]
+    [InlineData(Most, long.MinValue)]
+    public void One_more_checkpoint_follows_a_late_one_in_spare_time_or_at_once(long bytes, long dueAt)
     {
         var schedule = new CheckpointSchedule(Most, Most / 64);
         schedule.SetState(0, 1);
-        schedule.OnApplied(Most, 1, Second, Second);
+        schedule.OnApplied(bytes, 1, Second, Second);
         schedule.OnCheckpointBegun();
-        Assert.Equal(2 * Second, schedule.DueAt);
+        Assert.Equal(dueAt, schedule.DueAt);
         schedule.OnCheckpointRefused();
         schedule.OnCheckpointBegun();
-        Assert.Equal(2 * Second, schedule.DueAt);
+        Assert.Equal(dueAt, schedule.DueAt);
         schedule.OnCheckpointBegun();
         Assert.Equal(long.MaxValue, schedule.DueAt);
     }
@@ -107,6 +109,17 @@ public class CheckpointScheduleTests
         }
 
         Assert.Equal(5, checkpoints);
+    }
+
+    [Fact]
+    public void A_store_gets_the_checkpoints_that_it_requests_in_spare_time()
+    {
+        using var node = new ShardFixture();
+        node.Run(700);
+        var before = node.Shard.Checkpoints.Completed;
+        node.Store.HasObsoleteFiles = true;
+        node.Run(2_000);
+        Assert.Equal(before + 1, node.Shard.Checkpoints.Completed);
     }
 
     [Fact]

@@ -482,6 +482,19 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
 
         public DiskRoom MeasureRoom() => DiskRoom;
 
+        /// <summary>True to request a checkpoint in the next spare time.</summary>
+        public bool HasObsoleteFiles { get; set; }
+
+        public bool HasReclaimableSpace { get; private set; }
+
+        public void OnSpareTime() => HasReclaimableSpace = HasObsoleteFiles;
+
+        public bool ReclaimSpace()
+        {
+            HasReclaimableSpace = HasObsoleteFiles = false;
+            return true;
+        }
+
         /// <summary>Number of further checkpoints that find no space.</summary>
         public int RefusedCheckpoints { get; set; }
 

@@ -224,6 +224,19 @@ public sealed class FullStoreTests : IDisposable
         Assert.Equal(32 << 10, reserve.Bytes);
     }
 
+    [Fact]
+    public void The_reserve_shrinks_when_most_of_the_data_is_gone()
+    {
+        var disk = new SimulatedFileSystem("/store");
+        var space = new DiskSpaceMonitor(disk, "/store", new DiskReserve(disk, "/store", 32 << 20), logHeadroomBytes: 0);
+        foreach (var (live, reserved) in new[] { (40, 32), (20, 32), (1, 16) })
+        {
+            space.Measure(0, liveBytes: live << 20);
+            Assert.Equal(reserved << 20, disk.Used);
+            Assert.False(space.IsShortOfSpace);
+        }
+    }
+
     /// <summary>
     /// A clear makes all records garbage. No write follows that would drive compaction, and the disk is far from full.
     /// </summary>
@@ -353,6 +366,7 @@ public sealed class FullStoreTests : IDisposable
     {
         for (; turns > 0; turns--)
         {
+            _store.Store.OnSpareTime();
             if (!_store.Store.HasReclaimableSpace || !_store.Store.ReclaimSpace())
                 continue;
             Assert.True(_store.Store.TryBeginCheckpoint());

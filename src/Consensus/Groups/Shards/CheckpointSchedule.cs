@@ -46,7 +46,7 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
     public bool IsDueWhenShort => _cost >= CostWhenShort;
 
     /// <summary>When a checkpoint is due if no further entry is applied; <see cref="long.MaxValue"/> for never.</summary>
-    public long DueAt => _cost >= maxCost || _duration >= LongestReplay ? long.MinValue
+    public long DueAt => _cost >= maxCost || _duration >= LongestReplay || (_wasLate && _begunCost >= maxCost) ? long.MinValue
         : _cost >= _earlyCost || _wasLate ? _spareFrom : long.MaxValue;
 
     public bool HasSpareTime(long now) => now >= _spareFrom;
@@ -67,7 +67,10 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
     public void SetState(long bytes, long partitions) =>
         _earlyCost = Math.Min(maxCost, Math.Max(minCost ?? maxCost, (bytes / StateBytesPerCost) + (partitions * PartitionCost)));
 
-    /// <summary>Starts the next interval. After a late checkpoint another one is due, because only that frees the space of the interval.</summary>
+    /// <summary>
+    /// Starts the next interval. After a late checkpoint another one is due, because only that frees the space of the interval. After one at
+    /// the upper limit it is due at once, while few records have been written anew.
+    /// </summary>
     public void OnCheckpointBegun()
     {
         _wasLate = _earlyCost < maxCost && _cost / LateIntervals >= _earlyCost;

@@ -7,10 +7,7 @@ namespace RaftKv.Engine.Store.Faster;
 /// <remarks>A unit of work is one record, or 4 KiB of it.</remarks>
 internal sealed class CompactionPace
 {
-    /// <summary>Debt above which steps follow without entries. The log can grow by gigabytes between two entries, as with a snapshot.</summary>
-    private const long MaxDebt = 4 << 20;
-
-    /// <summary>By default, half of the bytes read are live, so the log shrinks faster than it grows.</summary>
+    /// <summary>By default, two thirds of the log are live, so the log shrinks faster than it grows.</summary>
     private const int CopiedBytesPerWrittenByte = 4;
 
     private const int UnitBytes = 4 << 10;
@@ -21,8 +18,6 @@ internal sealed class CompactionPace
 
     /// <summary>Bytes that the last entry has added to the debt.</summary>
     public long EntryDebt { get; private set; }
-
-    public bool HasBacklog => _debt > MaxDebt;
 
     public bool CanContinue => _debt > 0 && _work > 0;
 

@@ -166,8 +166,8 @@ public sealed class FasterStateStore : IStateStore
     public bool IsCompactionBehind => _diskSpace.IsCritical && _compactor.IsBehind;
 
     public bool HasReclaimableSpace =>
-        _diskSpace.IsShortOfSpace || _compactor.IsUrgent || (_diskSpace.IsTight && _diskSpace.UnwrittenBytes >= Options.PageBytes)
-        || _compactor.HasBacklog || _window.ShouldTrim;
+        _diskSpace.IsShortOfSpace || _compactor.HasWork || (_diskSpace.IsTight && _diskSpace.UnwrittenBytes >= Options.PageBytes)
+        || _window.ShouldTrim;
 
     public string? CompactionDamage => ScanDamage?.Message;
 
@@ -407,7 +407,6 @@ public sealed class FasterStateStore : IStateStore
     {
         _spaces.Remove(space.Incarnation);
         _usage.Remove(space.Usage);
-        _compactor.OnSpaceDropped();
     }
 
     /// <summary>Measures the free disk space.</summary>

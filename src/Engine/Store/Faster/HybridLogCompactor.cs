@@ -9,7 +9,8 @@ namespace RaftKv.Engine.Store.Faster;
 
 /// <summary>
 /// Reclaims the garbage of the store's log: copies the live records of its oldest piece to the tail, then moves the log's begin
-/// behind that piece. This frees the piece's memory at once.
+/// behind that piece. This frees the piece's memory at once, and its disk space two checkpoints later.
+/// Compaction runs while the garbage exceeds <see cref="AllowedGarbage"/>, however it arose. Writes only add to the speed.
 /// The maintenance thread reads the piece and skips pages without live records. Between entries, the shard's thread copies live
 /// records at the <see cref="CompactionPace"/>.
 /// FASTER's own compaction would move records without updating the key indexes.
@@ -23,6 +24,7 @@ namespace RaftKv.Engine.Store.Faster;
 /// written (FullStoreTests).
 /// Invariant: copies never fill the disk, however many live records lie before the garbage (FullStoreTests).
 /// Invariant: a full heap only delays compaction, and no record is skipped (FullHeapStoreTests).
+/// Invariant: without entries, compaction and its checkpoints end (CompactionRuleTests).
 /// Older versions of a key, and versions hidden by a tombstone, have lower addresses.
 /// They are dropped before the newest version or with it.
 /// </remarks>
@@ -50,13 +52,15 @@ internal sealed class HybridLogCompactor(
     // Bytes of records that are read at once. Few enough for the processor's cache and for reused buffers.
     private readonly int _readBytes = (int)Math.Min(512 << 10, store.Options.PageBytes / 4);
 
-    /// <summary>The entries that a start replays usually end below this address.</summary>
-    private readonly long _replayEnd = log.TailAddress + (store.Options.CompactionFloor / 4);
+    /// <summary>The entries that a start replays usually end below this address; 0 once the shard has had spare time.</summary>
+    private long _replayEnd = log.TailAddress + (store.Options.CompactionFloor / 4);
 
     private long _lastTail = log.TailAddress;
     private long _lastLive = store.LiveBytes;
     private long _sinceCheck;
-    private long _removedSinceCheck;
+
+    /// <summary>Checkpoints are requested until the disk is freed up to this address.</summary>
+    private long _freeUntil;
 
     // The piece has the records that begin below _end; 0 if there is none. _next is a boundary between records, so it can pass _end.
     private long _next;
@@ -73,30 +77,21 @@ internal sealed class HybridLogCompactor(
     // Scans consecutive pages that contain live records. Null between two scans. Used by the reading thread during a read.
     private LogScan? _scan;
     private HashSet<Incarnation> _spaces = [];
-    private bool _hasMuchNewGarbage;
-
-    // Garbage that is reclaimed only in spare time: each entry suspends that, and a step of changes calls for another look.
-    private bool _isInSpareTime;
-    private bool _awaitsSpareTime;
     private bool _hasSeenEntry;
     private bool _isWaitingForSpace;
     private Exception? _error;
 
     public ReplacedRecords Replaced { get; } = new(Math.Min(store.Options.MemoryBytes, 128 << 20), log.BeginAddress);
 
-    /// <summary>True if space should be reclaimed without waiting for entries.</summary>
-    public bool IsUrgent => !_isStopped
-        && (_hasMuchNewGarbage || _isInSpareTime || _isWaitingForSpace || (store.IsDiskTight && (HasGarbage(tight: true) || HasUnreclaimedPages)));
+    /// <summary>True if <see cref="StepWithoutEntries"/> should be called.</summary>
+    public bool HasWork => !_isStopped && (IsCompacting || AwaitsCheckpoint);
 
-    /// <summary>True if compaction is urgent, and does not wait for space that only others can free.</summary>
+    /// <summary>True if compaction has work, and does not wait for space that only others can free.</summary>
     public bool IsReclaiming =>
-        IsUrgent && (!_isWaitingForSpace || (Math.Max(_truncateAt, log.BeginAddress) & -_stepBytes) > store.ReclaimedEnd);
-
-    /// <summary>True if the piece continues without entries: the log has grown by more than a step can make up for, or the heap was full.</summary>
-    public bool HasBacklog => (_pace.HasBacklog || _stepsToSkip > 0) && !_isStopped;
+        HasWork && (!_isWaitingForSpace || (Math.Max(_truncateAt, log.BeginAddress) & -_stepBytes) > store.ReclaimedEnd);
 
     /// <summary>True if compaction has work, and entries have already written enough for the next pass over the log.</summary>
-    public bool IsBehind => _pass.WrittenBytes >= MinGarbageBytes && IsUrgent;
+    public bool IsBehind => _pass.WrittenBytes >= MinGarbageBytes && HasWork;
 
     /// <summary>Less garbage is not worth a pass over the log, even on a full disk.</summary>
     private long MinGarbageBytes => _pageBytes / 4;
@@ -107,16 +102,20 @@ internal sealed class HybridLogCompactor(
     /// </summary>
     private bool HasUnreclaimedPages => log.BeginAddress / _pageBytes > store.ReclaimedEnd / _pageBytes;
 
-    /// <summary>True if copying the live records would free enough space.</summary>
-    private bool IsWorthCopying => HasGarbage(tight: false) || (store.IsDiskTight && HasGarbage(tight: true));
+    private bool IsCompacting => _end != 0 || _truncateAt != 0 || (IsWorthCopying && GetPieceEnd(log.TailAddress) > log.BeginAddress);
 
-    /// <summary>
-    /// True if compaction should leave the time after a start to the replay, for which clients wait. The garbage may exceed its share only by a
-    /// fixed amount, however often the store starts.
-    /// </summary>
-    private bool CanWaitForReplay =>
-        log.TailAddress < _replayEnd && !IsUrgent
-        && store.LiveBytes > (store.LogBytes - (store.Options.CompactionFloor / 2)) * (1 - store.Options.MaxGarbage);
+    private bool AwaitsCheckpoint => store.ReclaimedEnd < _freeUntil || (store.IsDiskTight && HasUnreclaimedPages);
+
+    /// <summary>Bytes of the log that copying would free. After a whole pass, only later entries can have left any.</summary>
+    private long Garbage =>
+        Math.Min(store.LogBytes - store.LiveBytes - store.Usage.PaddingBytes, log.BeginAddress < _pass.End ? long.MaxValue : _pass.NewGarbage);
+
+    /// <summary>A replay, for which clients wait, is allowed a fixed amount more. Frequent starts do not add up.</summary>
+    private long AllowedGarbage =>
+        Math.Max(store.Options.CompactionFloor / 4, (long)(store.LiveBytes * store.Options.MaxGarbage / (1 - store.Options.MaxGarbage)))
+        + (log.TailAddress < _replayEnd ? store.Options.CompactionFloor / 2 : 0);
+
+    private bool IsWorthCopying => Garbage > AllowedGarbage || (store.IsDiskTight && HasGarbageForTightDisk());
 
     /// <summary>Continues compaction after an entry, or starts it if necessary.</summary>
     public void StepAfterEntry()
@@ -126,25 +125,19 @@ internal sealed class HybridLogCompactor(
         // Removals create garbage too, and no write may follow them.
         var removed = Math.Max(0, _lastLive - store.LiveBytes);
         _lastLive = store.LiveBytes;
-        _removedSinceCheck += removed;
         _sinceCheck += grown + removed;
         var isDue = _sinceCheck >= _stepBytes;
-        _awaitsSpareTime |= isDue || _isInSpareTime || !_hasSeenEntry;
-        (_isInSpareTime, _hasSeenEntry) = (false, true);
+        _hasSeenEntry = true;
         if (isDue)
         {
-            // Urgent compaction costs checkpoints, which a small queue would pay for all the time.
-            var stored = log.TailAddress - store.ReclaimedEnd;
-            if (_removedSinceCheck > 0 && stored >= store.Options.CompactionFloor && store.LiveBytes < stored / 8)
-                OnSpaceDropped();
-            (_sinceCheck, _removedSinceCheck) = (0, 0);
+            _sinceCheck = 0;
             store.MeasureSpace();
         }
 
         if (_end == 0)
         {
             TruncateIfCopied();
-            if (!isDue || CanWaitForReplay || !TryBegin())
+            if (!isDue || !TryBegin())
                 return;
         }
 
@@ -152,18 +145,16 @@ internal sealed class HybridLogCompactor(
         ContinueCopying();
     }
 
-    /// <summary>Requests compaction without entries if the files have more than their share of garbage.</summary>
+    /// <summary>Requests checkpoints if compaction has ended, and the files still have too much garbage.</summary>
     public void OnSpareTime()
     {
-        if (!_awaitsSpareTime)
+        // A shard also has spare time before its replay begins.
+        if (!_hasSeenEntry)
             return;
-        _awaitsSpareTime = false;
-        var stored = log.TailAddress - store.ReclaimedEnd;
-        _isInSpareTime = stored >= store.Options.CompactionFloor && store.LiveBytes <= stored * (1 - store.Options.MaxGarbage);
+        _replayEnd = 0;
+        if (Garbage + log.BeginAddress - store.ReclaimedEnd > AllowedGarbage && !IsCompacting)
+            _freeUntil = log.BeginAddress & -_stepBytes;
     }
-
-    /// <summary>Requests compaction without entries if most of the log, or a whole space, became garbage.</summary>
-    public void OnSpaceDropped() => _hasMuchNewGarbage |= HasUnreclaimedPages || HasGarbage(tight: false);
 
     /// <summary>
     /// Runs a step without waiting for entries. True if a checkpoint is needed to continue: to make records
@@ -176,21 +167,16 @@ internal sealed class HybridLogCompactor(
         if (_end == 0)
         {
             TruncateIfCopied();
-            if (!IsUrgent || !TryBegin())
+            if (!TryBegin())
             {
-                // Only if copying is worth its cost: otherwise checkpoints would follow each other endlessly.
-                var canCompactMore = IsUrgent && IsWorthCopying && GetPieceEnd(log.TailAddress) > log.BeginAddress;
-                var needsCheckpoint = _truncateAt == 0 && (HasUnreclaimedPages || canCompactMore);
-                _hasMuchNewGarbage &= needsCheckpoint || _truncateAt != 0;
-                _isInSpareTime &= needsCheckpoint || _truncateAt != 0;
-                var isWanted = store.IsDiskTight || _hasMuchNewGarbage || _isInSpareTime;
-                return !store.IsCheckpointRunning && ((needsCheckpoint && isWanted) || (store.IsDiskTight && store.UnwrittenBytes >= _pageBytes));
+                var mustWrite = store.IsDiskTight && ((_truncateAt == 0 && HasWork) || store.UnwrittenBytes >= _pageBytes);
+                return !store.IsCheckpointRunning && (mustWrite || store.ReclaimedEnd < _freeUntil);
             }
         }
 
         _pace.BeginStepWithoutEntry(store.IsDiskTight);
         ContinueCopying();
-        return _isWaitingForSpace && !store.IsCheckpointRunning && (log.BeginAddress & -_stepBytes) > store.ReclaimedEnd;
+        return !store.IsCheckpointRunning && store.ReclaimedEnd < (_isWaitingForSpace ? log.BeginAddress & -_stepBytes : _freeUntil);
     }
 
     private void ContinueCopying()
@@ -205,30 +191,23 @@ internal sealed class HybridLogCompactor(
         _pass.OnCopied(_lastTail - tail);
     }
 
-    private bool HasGarbage(bool tight)
+    private bool HasGarbageForTightDisk()
     {
-        var length = log.TailAddress - log.BeginAddress;
-        var (floor, maxGarbage) = (store.Options.CompactionFloor, store.Options.MaxGarbage);
-        if (tight)
-        {
-            var enough = Math.Min(length * Math.Min(MinGarbageOnTightDisk, maxGarbage), Math.Max(MinGarbageBytes, store.BytesForWrites));
-            return length >= 2 * _pageBytes && length - store.LiveBytes >= enough
-                && (log.BeginAddress < _pass.End || _pass.NewGarbage >= MinGarbageBytes);
-        }
-
-        // A start reads the whole log. So a short log is compacted too, if there is little to copy.
-        return length >= floor / 4 && store.LiveBytes <= length * (1 - maxGarbage) / (length < floor ? 2 : 1);
+        var length = store.LogBytes;
+        var enough = Math.Min(length * MinGarbageOnTightDisk, Math.Max(MinGarbageBytes, store.BytesForWrites));
+        return length >= 2 * _pageBytes && length - store.LiveBytes >= enough
+            && (log.BeginAddress < _pass.End || _pass.NewGarbage >= MinGarbageBytes);
     }
 
     /// <summary>
-    /// Returns the end of the next piece to compact, at most <paramref name="limit"/>. A log of mostly garbage is
-    /// compacted at once. On a tight disk, the copies must fit before the piece is freed, and less than a page may free nothing.
+    /// Returns the end of the next piece to compact, at most <paramref name="limit"/>. The piece covers all of the log that exceeds twice the
+    /// live records. On a tight disk, the copies should fit before the piece is freed, and less than a page may free nothing.
     /// </summary>
     private long GetPieceEnd(long limit)
     {
         var begin = log.BeginAddress;
         var length = log.TailAddress - begin;
-        var piece = store.LiveBytes < length / 8 ? length : store.IsDiskTight ? Math.Min(length / 4, store.FreeBytes / 4) : length / 4;
+        var piece = Math.Max(length - (2 * store.LiveBytes), store.IsDiskTight ? Math.Min(length, store.FreeBytes) / 4 : length / 16);
         var unit = store.IsDiskTight || store.MustBeginAtPage ? _pageBytes : _stepBytes;
         return Math.Min(Math.Min(limit, window.FarthestHead), begin + Math.Max(unit, piece)) & -unit;
     }
@@ -250,6 +229,10 @@ internal sealed class HybridLogCompactor(
         log.ShiftBeginAddress(_truncateAt);
         Replaced.MoveBegin(_truncateAt);
         _truncateAt = 0;
+        // Files below the size of the memory wait for spare time: their records are overwritten in place, which each checkpoint interrupts.
+        if (log.TailAddress - store.ReclaimedEnd >= store.Options.MemoryBytes
+            && log.BeginAddress - store.ReclaimedEnd >= Math.Max(store.Options.CompactionFloor, store.LiveBytes / 8))
+            _freeUntil = log.BeginAddress & -_stepBytes;
     }
 
     public void Dispose()

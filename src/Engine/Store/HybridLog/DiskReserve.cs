@@ -73,18 +73,19 @@ internal sealed class DiskReserve
 
     /// <summary>
     /// Enlarges the reserve if it has less than half of the size for this disk and data. It is too small if the process started
-    /// on a nearly full disk.
+    /// on a nearly full disk. Shortens it if twice the data would need less.
     /// </summary>
-    public void Grow(long free, long liveBytes)
+    public void Resize(long free, long liveBytes)
     {
         var bytes = SizeFor(free, liveBytes);
-        if (!_isHeld || bytes / 2 < Bytes)
+        var isTooLarge = SizeFor(long.MaxValue, 2 * liveBytes) < Bytes;
+        if (!_isHeld || (bytes / 2 < Bytes && !isTooLarge))
             return;
         lock (_gate)
         {
             // A write may have released the reserve meanwhile.
             if (_isHeld)
-                Allocate(bytes);
+                Allocate(isTooLarge ? SizeFor(long.MaxValue, liveBytes) : bytes);
         }
     }
 
@@ -93,6 +94,8 @@ internal sealed class DiskReserve
         try
         {
             using var file = _files.Open(FullPath, OpenMode.OpenOrCreate);
+            if (file.Length > bytes)
+                file.SetLength(bytes);
             file.Allocate(bytes);
             (Bytes, _isHeld) = (bytes, true);
         }

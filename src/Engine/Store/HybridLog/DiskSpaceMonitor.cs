@@ -69,6 +69,6 @@ internal sealed class DiskSpaceMonitor(IFileSystem files, string directory, Disk
         // The limit for leaving the state is higher, so that it does not change with every write.
         _isShort = !reserve.IsHeld || free < (_isShort ? needed + reserve.Bytes / 2 : needed);
         if (!_isTight)
-            reserve.Grow(free, liveBytes);
+            reserve.Resize(free, liveBytes);
     }
 }

@@ -66,14 +66,14 @@ public sealed record FasterStoreOptions
     public int Readers { get; init => field = Allowed.Between(value, 1, 32); } = Math.Clamp(Ambient.ProcessorCount * 4, 12, 32);
 
     /// <summary>
-    /// Share of garbage in the log at which compaction starts, between 0 and 1. Defaults to 0.5: the log has at most
-    /// about twice the size of the data, and each written byte costs about one copied byte.
+    /// Share of garbage in the log above which compaction runs, between 0 and 1. Defaults to a third: the log has about one and a half times
+    /// the size of the data. An overwritten byte then costs 0.7 copied bytes if keys are chosen evenly, and two at worst.
     /// </summary>
-    public double MaxGarbage { get; init => field = Allowed.If(value is > 0 and < 1, value, "above 0 and below 1"); } = 0.5;
+    public double MaxGarbage { get; init => field = Allowed.If(value is > 0 and < 1, value, "above 0 and below 1"); } = 1.0 / 3;
 
     /// <summary>
-    /// Size of the log below which compaction starts only at half the usual share of live records, because they would often be copied just
-    /// before they are overwritten. Below a quarter of this size, it never starts. Defaults to 48 MiB.
+    /// Least disk space for which compaction requests checkpoints from a busy shard. A quarter of it is always allowed as garbage in the log.
+    /// Defaults to 48 MiB.
     /// </summary>
     public long CompactionFloor { get; init => field = Allowed.AtLeast(value, 0); } = 48L << 20;
 

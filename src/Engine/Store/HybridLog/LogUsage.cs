@@ -17,15 +17,24 @@ internal sealed class LogUsage(long pageBytes)
     /// <summary>Approximate memory that the indexes take for the keys of the live records.</summary>
     public long IndexBytes { get; set; }
 
+    /// <summary>Estimate of the unused ends of pages behind long live records. No compaction frees them.</summary>
+    public long PaddingBytes { get; private set; }
+
     public long PageBytes => pageBytes;
 
     /// <summary>Adds a live record, or removes it if <paramref name="size"/> is negative.</summary>
-    public void Add(long address, long size) => AddToPage(address / pageBytes, size);
+    public void Add(long address, long size)
+    {
+        AddToPage(address / pageBytes, size);
+        if (Math.Abs(size) > pageBytes / 4)
+            PaddingBytes += pageBytes % size / (pageBytes / size);
+    }
 
     /// <summary>Adds all records of a space.</summary>
     public void Add(LogUsage space)
     {
         IndexBytes += space.IndexBytes;
+        PaddingBytes += space.PaddingBytes;
         foreach (var (page, size) in space._pages)
             AddToPage(page, size);
     }
@@ -34,6 +43,7 @@ internal sealed class LogUsage(long pageBytes)
     public void Remove(LogUsage space)
     {
         IndexBytes -= space.IndexBytes;
+        PaddingBytes -= space.PaddingBytes;
         foreach (var (page, size) in space._pages)
             AddToPage(page, -size);
     }

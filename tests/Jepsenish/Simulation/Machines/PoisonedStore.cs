@@ -14,6 +14,12 @@ internal sealed class PoisonedStore(IStateStore store, Machine machine) : IState
 
     public bool HasRoomFor(long bytes) => store.HasRoomFor(bytes);
 
+    public bool HasReclaimableSpace => store.HasReclaimableSpace;
+
+    public void OnSpareTime() => store.OnSpareTime();
+
+    public bool ReclaimSpace() => store.ReclaimSpace();
+
     public IGroupState Open(uint group)
     {
         if (!_groups.TryGetValue(group, out var known))

@@ -17,6 +17,8 @@ internal sealed class ObservedStore(IStateStore store, Machine machine, StateCha
 
     // True if the store has reported room since the last entry. Only entries use it up.
     private bool _hasReportedRoom;
+    private bool _wantsCheckpoint;
+    private int _garbage;
 
     public IReadOnlyCollection<uint> Groups => store.Groups;
 
@@ -43,7 +45,27 @@ internal sealed class ObservedStore(IStateStore store, Machine machine, StateCha
     /// <summary>Returns true during the start. No simulated time passes then, so a wait for a slow disk would never end.</summary>
     public Func<bool> IsStarting { get; init; } = static () => false;
 
+    /// <summary>Number of entries after which the store requests a checkpoint in spare time.</summary>
+    public int AllowedGarbage { get; init; } = int.MaxValue;
+
     public bool WouldBlock(long bytes) => !machine.Faults.HasStoreReserve && (IsDiskFull || !IsStarting()) && !HasRoomFor(bytes);
+
+    public bool HasReclaimableSpace => _wantsCheckpoint || store.HasReclaimableSpace;
+
+    /// <summary>The store in memory has no garbage. So this one requests a checkpoint after many entries, as FASTER's does.</summary>
+    public void OnSpareTime()
+    {
+        store.OnSpareTime();
+        _wantsCheckpoint = _garbage >= AllowedGarbage;
+    }
+
+    public bool ReclaimSpace()
+    {
+        if (!_wantsCheckpoint)
+            return store.ReclaimSpace();
+        (_wantsCheckpoint, _garbage) = (false, 0);
+        return true;
+    }
 
     public IGroupState Open(uint group)
     {
@@ -109,5 +131,6 @@ internal sealed class ObservedStore(IStateStore store, Machine machine, StateCha
         if (!_hasReportedRoom && !machine.Faults.HasStoreRoom(machine.Clock.Now))
             throw new SimulationViolationException($"node {machine.Number} applies an entry while its store has no room: the shard would wait");
         _hasReportedRoom = false;
+        _garbage++;
     }
 }
