@@ -58,6 +58,18 @@ public class CheckpointScheduleTests
     }
 
     [Fact]
+    public void A_late_checkpoint_at_the_limit_of_time_is_repeated_at_once()
+    {
+        var schedule = new CheckpointSchedule(Most, Most / 64);
+        schedule.SetState(0, 1);
+        schedule.OnApplied(Most / 2, 1, 4 * Second, 4 * Second);
+        schedule.OnCheckpointBegun();
+        Assert.Equal(long.MinValue, schedule.DueAt);
+        schedule.OnCheckpointBegun();
+        Assert.Equal(long.MaxValue, schedule.DueAt);
+    }
+
+    [Fact]
     public void A_checkpoint_follows_a_second_after_a_load_unless_the_replay_is_short()
     {
         var schedule = new CheckpointSchedule(Most, Least);

@@ -38,6 +38,7 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
     private long _duration;
     private long _spareFrom = long.MinValue;
     private bool _wasLate;
+    private bool _wasAtLimit;
 
     /// <summary>True if a restart would repeat work.</summary>
     public bool HasReplay => _cost > 0;
@@ -46,8 +47,10 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
     public bool IsDueWhenShort => _cost >= CostWhenShort;
 
     /// <summary>When a checkpoint is due if no further entry is applied; <see cref="long.MaxValue"/> for never.</summary>
-    public long DueAt => _cost >= maxCost || _duration >= LongestReplay || (_wasLate && _begunCost >= maxCost) ? long.MinValue
+    public long DueAt => IsAtLimit || (_wasLate && _wasAtLimit) ? long.MinValue
         : _cost >= _earlyCost || _wasLate ? _spareFrom : long.MaxValue;
+
+    private bool IsAtLimit => _cost >= maxCost || _duration >= LongestReplay;
 
     public bool HasSpareTime(long now) => now >= _spareFrom;
 
@@ -69,11 +72,12 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
 
     /// <summary>
     /// Starts the next interval. After a late checkpoint another one is due, because only that frees the space of the interval. After one at
-    /// the upper limit it is due at once, while few records have been written anew.
+    /// the limit of cost or time it is due at once, while few records have been written anew.
     /// </summary>
     public void OnCheckpointBegun()
     {
         _wasLate = _earlyCost < maxCost && _cost / LateIntervals >= _earlyCost;
+        _wasAtLimit = IsAtLimit;
         (_begunCost, _cost, _duration) = (_cost, 0, 0);
     }
 
