@@ -14,7 +14,7 @@ internal sealed unsafe partial class VirtualMemory
     private const int PrivateOnMac = 0x2 | 0x1000; // MAP_PRIVATE, MAP_ANON
     private const int Fixed = 0x10; // MAP_FIXED
     private const int ReadWriteOnWindows = 4; // PAGE_READWRITE
-    private const int Commit = 0x1000, Reserve = 0x2000, Decommit = 0x4000, Release = 0x8000; // MEM_COMMIT and so on
+    private const int Commit = 0x1000, Reserve = 0x2000, Decommit = 0x4000, Release = 0x8000, Reset = 0x80000; // MEM_COMMIT and so on
 
     private readonly byte[]? _array;
     private readonly nint _mapped;
@@ -24,7 +24,7 @@ internal sealed unsafe partial class VirtualMemory
     /// <param name="bytes">Length of the range.</param>
     /// <param name="isOnHeap">True to take the addresses from the managed heap, whose limit then counts them all. Linux only.</param>
     /// <exception cref="InsufficientMemoryException">The system has refused the addresses.</exception>
-    public VirtualMemory(long bytes, bool isOnHeap = false)
+    public VirtualMemory(long bytes, bool isOnHeap = false, bool usesHugePages = true)
     {
         var alignment = bytes >= MemoryAdvice.HugePageBytes ? MemoryAdvice.HugePageBytes : Environment.SystemPageSize;
         _mappedBytes = (nint)bytes + alignment;
@@ -36,7 +36,8 @@ internal sealed unsafe partial class VirtualMemory
         _start = (first + alignment - 1) & -alignment;
         if (isOnHeap)
             TryDiscard(0, bytes);
-        MemoryAdvice.UseHugePages(_start, bytes);
+        if (usesHugePages)
+            MemoryAdvice.UseHugePages(_start, bytes);
     }
 
     ~VirtualMemory()
@@ -68,6 +69,15 @@ internal sealed unsafe partial class VirtualMemory
         NativeMemory.Clear((void*)address, (nuint)bytes);
         GC.KeepAlive(this);
         return true;
+    }
+
+    /// <summary>Returns the memory of bytes that are all zero. Other threads may go on reading them.</summary>
+    public void ReleaseZeros(long offset, long bytes)
+    {
+        if (!OperatingSystem.IsWindows())
+            TryDiscard(offset, bytes);
+        else if ((offset | bytes) % Environment.SystemPageSize == 0)
+            _ = VirtualAlloc(AddressOf(offset), (nint)bytes, Reset, ReadWriteOnWindows);
     }
 
     private static nint Map(nint bytes)

@@ -41,8 +41,10 @@ public interface IGroupState
     /// </summary>
     bool TryReadAtOnce(Space space, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
     {
-        (found, header) = (false, default);
-        return false;
+        header = default;
+        var isInMemory = IsInMemory(space, key);
+        found = isInMemory && Read(space, key, value, out header);
+        return isInMemory;
     }
 
     /// <summary>True if some records of the store may be on disk only. Differs between replicas.</summary>
@@ -60,7 +62,7 @@ public interface IGroupState
     }
 
     /// <summary>True if <see cref="Read"/> of this key would wait for the disk.</summary>
-    /// <param name="record">The record; without an address if the key has none, which only the disk could tell <see cref="Read"/>.</param>
+    /// <param name="record">The record; without an address if the key was just removed with its range.</param>
     bool MustReadDisk(Space space, ReadOnlySpan<byte> key, out DiskRecord record)
     {
         record = default;

@@ -76,6 +76,9 @@ public interface IStateStore : IDisposable
     /// <summary>Approximate memory of the indexes of all keys, on the managed heap. Thread-safe.</summary>
     long IndexBytes => 0;
 
+    /// <summary>Estimated memory that open snapshots and frozen states keep beside <see cref="IndexBytes"/>. It grows with writes.</summary>
+    long FrozenIndexBytes => 0;
+
     /// <summary>Describes the damage that has stopped compaction; null if there is none. Thread-safe.</summary>
     string? CompactionDamage => null;
 

@@ -6,6 +6,8 @@ public sealed class RunningReads(int limit = int.MaxValue)
     private int _count;
     private bool _isClosed;
 
+    public int Count => Volatile.Read(ref _count);
+
     /// <summary>Counts a read until the scope ends. It must not run unless <see cref="Scope.IsAdmitted"/>.</summary>
     public Scope Enter() => new(this, Interlocked.Increment(ref _count) <= limit && !Volatile.Read(ref _isClosed));
 

@@ -9,7 +9,8 @@ namespace RaftKv.Hosting.Cluster;
 /// <summary>Shows and rotates the keys of this node's data directory. Each node has its own data keys. Thread-safe.</summary>
 internal sealed class NodeEncryption(string name, IFileSystem files, DataDirectory directory)
 {
-    private static readonly FileFormat[] Encrypted = [WriteAheadLog.Format, FasterStateStore.Format, FasterStateStore.LogFormat];
+    private static readonly FileFormat[] Encrypted =
+        [WriteAheadLog.Format, FasterStateStore.Format, FasterStateStore.LogFormat, FasterStateStore.KeyFileFormat];
 
     /// <summary>Returns the keys, and how much of the data each of them encrypts.</summary>
     /// <exception cref="IOException">The disk failed.</exception>

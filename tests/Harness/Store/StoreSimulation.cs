@@ -63,12 +63,18 @@ public sealed class StoreSimulation : IDisposable
 
     /// <summary>Runs one seed with the FASTER store.</summary>
     /// <exception cref="StoreMismatchException">The stores differ.</exception>
-    public static void RunFaster(ulong seed) => Run(seed, options => files =>
+    public static void RunFaster(ulong seed)
     {
-        var store = FasterStateStore.Open(files, "/store", options);
-        store.DirectoryLevel = () => seed % 5 == 0 ? 3 : 4;
-        return store;
-    });
+        // Some stores stay at an earlier level, and some are upgraded in a later life.
+        var starts = 0;
+        Run(seed, options => files =>
+        {
+            var store = FasterStateStore.Open(files, "/store", options);
+            var level = (seed % 5) switch { 0 => 3, 1 when ++starts < 5 => 5, _ => RecordChains.EndLevel };
+            store.DirectoryLevel = () => level;
+            return store;
+        });
+    }
 
     /// <summary>Runs one seed with the in-memory store and its checkpoints.</summary>
     /// <exception cref="StoreMismatchException">The stores differ.</exception>
@@ -274,6 +280,8 @@ public sealed class StoreSimulation : IDisposable
         }
         _disk.CrashAtOperation(long.MaxValue);
         CheckRecovered();
+        if (_store is FasterStateStore { Sweeper: not null } chained)
+            EarlierVersion.AssertFindsSameRecords(chained);
         Replay(_store);
         Compare();
     }
@@ -319,9 +327,9 @@ public sealed class StoreSimulation : IDisposable
                 reads.ReadPinned();
             }
         }
-        catch (StoreDamagedException)
+        catch (Exception e) when (e is StoreDamagedException or UnreadableRecordException)
         {
-            // The damage was found.
+            // The damage was found, by the start or by a read.
         }
     }
 

@@ -60,6 +60,7 @@ public class KeyIndexProperties
                 Probe(index, model, random, universe, longKeys);
         }
         AssertSame(index.First(), model.ToList());
+        AssertBytes(index.FreezeRoot());
         foreach (var (snapshot, expected) in frozen)
             AssertSame(snapshot, expected);
     }
@@ -110,6 +111,15 @@ public class KeyIndexProperties
 
         static KeyIndex.Cursor From(IndexNode root, byte[]? behind) =>
             behind is null ? new KeyIndex.Cursor(root) : new KeyIndex.Cursor(root, behind);
+    }
+
+    /// <summary>A copy of an inner node adds up the memory of its children anew.</summary>
+    private static void AssertBytes(IndexNode? node)
+    {
+        if (node is not IndexInner inner)
+            return;
+        Assert.Equal(inner.Clone(0).Bytes, inner.Bytes);
+        Array.ForEach(inner.Children, AssertBytes);
     }
 
     private static void Probe(KeyIndex index, SortedDictionary<byte[], IndexEntry> model, SeededRandom random, int universe, int longKeys)

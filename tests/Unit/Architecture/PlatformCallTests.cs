@@ -30,16 +30,16 @@ public class PlatformCallTests
     }
 
     [Fact]
-    public void A_barrier_follows_a_write_in_place() =>
-        Assert.Matches(@"CopyTo\(dst\.AsSpan\(\)\);\s*Volatile\.WriteBarrier\(\);", CodeOf("StoreFunctions"));
+    public void A_write_in_place_is_counted() =>
+        Assert.Matches(@"ChangeCount\.Begin\(ref _overwrites\);\s*src\.AsReadOnlySpan\(\)\.CopyTo", CodeOf("StoreFunctions"));
 
     [Fact]
     public void Records_are_read_between_barriers()
     {
-        var code = CodeOf("StoreReader");
-        Assert.DoesNotMatch(@"_session\.(Read|CompletePending)", code);
-        Assert.Matches(@"BeginUnsafe\(\);\s*MemoryOrder\.FullBarrier\(\);", code);
-        Assert.Matches(@"Volatile\.ReadBarrier\(\);\s*[\w.]+EndUnsafe\(\);", code);
+        var code = CodeOf("LogMemory");
+        Assert.DoesNotMatch(@"_session\.(Read|CompletePending)", CodeOf("FasterStateStore"));
+        Assert.Matches(@"Resume\(\);\s*MemoryOrder\.FullBarrier\(\);", code);
+        Assert.Matches(@"Volatile\.ReadBarrier\(\);\s*[\w.]+Suspend\(\);", code);
     }
 
     private static string CodeOf(string name) => Sources.Single(f => f.Name == name).Code;

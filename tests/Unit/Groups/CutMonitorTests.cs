@@ -13,9 +13,9 @@ namespace RaftKv.Tests.Unit.Groups;
 /// <summary>A cut on a node whose time and disk the test controls.</summary>
 public sealed class CutMonitorTests : IDisposable
 {
-    private const int Hold = 100;
+    private const int Hold = 100, Memory = 1 << 30;
 
-    private readonly ShardFixture _node = new() { FeatureLevel = FeatureLevel.Current };
+    private readonly ShardFixture _node = new(memoryBytes: Memory) { FeatureLevel = FeatureLevel.Current };
 
     public CutMonitorTests() => _node.Run(1_000);
 
@@ -69,6 +69,19 @@ public sealed class CutMonitorTests : IDisposable
         Pass(30);
         Assert.Empty(Cuts.Open);
         Assert.Equal(CutEnd.Idle, ReasonOf(cut));
+    }
+
+    [Fact]
+    public void A_cut_ends_before_the_copies_of_its_index_fill_the_heap()
+    {
+        var cut = Cut();
+        _node.Answer(into => ResumeCutCommand.Encode(into, cut));
+        _node.Store.FrozenIndexBytes = Memory / 2;
+        Pass(2);
+        Assert.Equal([cut], Cuts.Open);
+        _node.Store.FrozenIndexBytes = Memory + 1;
+        Pass(2);
+        Assert.Equal(CutEnd.NoMemory, ReasonOf(cut));
     }
 
     [Fact]

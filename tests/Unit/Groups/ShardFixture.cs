@@ -468,6 +468,8 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
         /// <summary>Returns the memory of the indexes; null for none.</summary>
         public Func<long>? MeasureIndexes { get; set; }
 
+        public long FrozenIndexBytes { get; set; }
+
         public long IndexBytes => MeasureIndexes?.Invoke() ?? 0;
 
         public string? CompactionDamage { get; set; }

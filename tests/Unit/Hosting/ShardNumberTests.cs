@@ -63,6 +63,9 @@ public sealed class ShardNumberTests : IAsyncDisposable
         };
         using (var directory = DataDirectory.Open(files, FileLocks.Instance, home, request))
         {
+            Assert.Throws<InsufficientMemoryException>(() => StoreDivision.Change(files, directory, shards,
+                path => FasterStateStore.Open(files, path, new FasterStoreOptions { MemoryBytes = 128 << 20 }), maxIndexBytes: 100));
+
             // The copies are complete, and the identity is about to be replaced.
             files.BeforeSync = path =>
             {

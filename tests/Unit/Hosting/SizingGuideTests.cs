@@ -1,5 +1,4 @@
 using RaftKv.Engine.Store;
-using RaftKv.Engine.Store.HybridLog;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Settings;
@@ -12,8 +11,6 @@ namespace RaftKv.Tests.Unit.Hosting;
 /// <summary>The figures for memory in the guide are those of the code.</summary>
 public sealed class SizingGuideTests
 {
-    private const int HashBytes = 14;
-
     private static readonly string Guide = SourceTree.Read("docs/guide/sizing.md");
 
     [Theory]
@@ -23,17 +20,20 @@ public sealed class SizingGuideTests
     [InlineData(1000)]
     public void A_key_takes_the_listed_bytes(int length)
     {
-        Assert.Contains($"| {length} | {Measure(expireAt: 0)} | {Measure(expireAt: 1)} |", Guide, StringComparison.Ordinal);
+        var row = $"| {length} | {Measure(prefix: 0, expireAt: 0)} | {Measure(0, expireAt: 1)} | {Measure(length - 6, 0)} |";
+        Assert.True(Guide.Contains(row, StringComparison.Ordinal), row);
 
-        long Measure(long expireAt)
+        long Measure(int prefix, long expireAt)
         {
-            const int Keys = 1_000;
+            const int Keys = 5_000;
             using var fixture = new StoreFixture();
             for (var i = 0; i < Keys; i++)
-                fixture.Group.Write(Keyspace.User, StoreFixture.Value(i, length), new RecordHeader(1, expireAt), [1]);
-            var listed = StoreSpace.IndexSize(length, expireAt != 0) + HashBytes;
-            Assert.InRange(fixture.Store.IndexBytes / Keys, listed - 4, listed);
-            return listed;
+            {
+                var header = new RecordHeader(1, expireAt * (1 + (i * 307 % Keys)));
+                fixture.Group.Write(Keyspace.User, [.. new byte[prefix], .. StoreFixture.Value(i, length - prefix)], header, [1]);
+            }
+
+            return fixture.Store.IndexBytes / Keys;
         }
     }
 

@@ -1,8 +1,7 @@
-using System.Runtime.CompilerServices;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store;
-using RaftKv.Engine.Store.Faster;
+using RaftKv.Tests.Harness.Store;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Store;
@@ -12,7 +11,7 @@ public sealed class HashSweeperTests : IDisposable
 {
     private const int Kept = 1_000, Round = 100;
 
-    private readonly StoreFixture _store = new(StoreFixture.Small with { CompactionFloor = 1 << 30, MaxIndexBytes = 0 });
+    private readonly StoreFixture _store = new(StoreFixture.Small with { CompactionFloor = 1 << 30, MaxIndexBytes = 0 }, level: 5);
     private int _next;
 
     public HashSweeperTests()
@@ -69,6 +68,7 @@ public sealed class HashSweeperTests : IDisposable
         _store.Restart();
         for (var key = 0; key < Old + 4_000; key++)
             Assert.Equal(key >= Old, Has(key));
+        EarlierVersion.AssertFindsSameRecords(_store.Store);
     }
 
     [Theory]
@@ -132,21 +132,6 @@ public sealed class HashSweeperTests : IDisposable
         }
     }
 
-    [Fact]
-    public void Overflow_buckets_are_reused_only_after_a_running_read()
-    {
-        var limit = _store.Store.IndexBytes + (Kept * 16);
-        using (ReadersOf(_store.Store).Rent())
-            Churn(100, Removal.Space);
-        var grown = _store.Store.IndexBytes;
-        Assert.InRange(grown, limit, long.MaxValue);
-        Churn(100, Removal.Space);
-        Assert.InRange(_store.Store.IndexBytes, grown, grown + 4_096);
-    }
-
-    [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_readers")]
-    private static extern ref ReaderPool ReadersOf(FasterStateStore store);
-
     /// <summary>FASTER's hash gives numbered keys the same tag, so they would share a few entries.</summary>
     private static byte[] Key(int key) => StoreFixture.Value(key, 12);
 
@@ -162,6 +147,7 @@ public sealed class HashSweeperTests : IDisposable
     {
         for (var key = 0; key < Kept; key++)
             Assert.True(Has(key));
+        EarlierVersion.AssertFindsSameRecords(_store.Store);
     }
 
     private void Churn(int rounds, Removal removal, bool completes = true)

@@ -9,7 +9,7 @@ using Xunit;
 
 namespace RaftKv.Tests.Unit.Store;
 
-/// <summary>An index takes no more memory than the budget counts for it.</summary>
+/// <summary>An index wastes little memory, and knows how much it takes.</summary>
 public sealed class IndexMemoryTests
 {
     private const int Keys = 500;
@@ -25,7 +25,7 @@ public sealed class IndexMemoryTests
         var index = new KeyIndex();
         for (var i = 0; i < Keys; i++)
             index.Set(KeyOf(i * step % Keys, length), new IndexEntry(8, 1), out _);
-        Assert.InRange(index.FreezeRoot().FrozenBytes, Keys * length, Keys * (16 + length) * 3 / 2);
+        Assert.InRange(index.FreezeRoot().Bytes, Keys * length, Keys * (16 + length) * 3 / 2);
     }
 
     [Theory]
@@ -39,12 +39,7 @@ public sealed class IndexMemoryTests
         var index = new KeyIndex();
         for (var i = 0; i < Keys; i++)
             index.Set([.. new byte[length - 4], .. KeyOf(i * step % Keys, 4)], new IndexEntry(8, 1), out _);
-        var root = index.FreezeRoot();
-        var real = root.FrozenBytes + SeparatorBytes(root);
-        Assert.InRange(Keys * StoreSpace.IndexSize(length, hasExpiry: false), real, real * 3 / 2);
-
-        static long SeparatorBytes(IndexNode? node) =>
-            node is IndexInner inner ? inner.Separators.Sum(separator => separator?.Length ?? 0) + inner.Children.Sum(SeparatorBytes) : 0;
+        Assert.InRange((double)AllocatedBytes(index) / index.Bytes, 0.98, 1.02);
     }
 
     [Theory]
@@ -59,7 +54,7 @@ public sealed class IndexMemoryTests
             index.Set([(byte)(12 * i)], new IndexEntry(8, 1), out _);
         for (var i = 1; i < Elements; i++)
             index.Set([.. "an id of 8 b"u8, .. StoreFixture.Key((Elements + (i * step)) % Elements)], new IndexEntry(8, 1), out _);
-        Assert.InRange(index.FreezeRoot().FrozenBytes, 1, Elements * bytes);
+        Assert.InRange(index.FreezeRoot().Bytes, 1, Elements * bytes);
     }
 
     /// <summary>Each four keys arrive in reverse. Some numbers of other keys nearly fill the leaf towards which they move.</summary>
@@ -76,7 +71,7 @@ public sealed class IndexMemoryTests
                 index.Set(KeyOf(step > 0 ? int.MaxValue - i : i, length), new IndexEntry(8, 1), out _);
             for (var i = 0; i < 3_000; i++)
                 index.Set(KeyOf((1 << 24) + (step > 0 ? i ^ 3 : 9_999 - (i ^ 3)), length), new IndexEntry(8, 1), out _);
-            Assert.InRange(index.FreezeRoot().FrozenBytes, 1, index.Count * StoreSpace.IndexSize(length, hasExpiry: false) * 5 / 4);
+            Assert.InRange(index.FreezeRoot().Bytes, 1, index.Count * (16 + length) * 15 / 8);
         }
     }
 
@@ -95,7 +90,7 @@ public sealed class IndexMemoryTests
             index.Set(KeyOf(i, 16), new IndexEntry(8, 1), out _);
         foreach (var number in Enumerable.Range(0, All).Select(i => (All + (i * step)) % All).Where(number => number % keptEach != 0))
             index.Remove(KeyOf(number, 16), out _);
-        Assert.InRange(index.FreezeRoot().FrozenBytes, 1, index.Count * StoreSpace.IndexSize(16, hasExpiry: false) * 2);
+        Assert.InRange(index.FreezeRoot().Bytes, 1, index.Count * 96);
     }
 
     [Theory]
@@ -110,13 +105,11 @@ public sealed class IndexMemoryTests
     [InlineData(1_200, true, 1)]
     [InlineData(24, false, 1, 16)]
     [InlineData(100, false, 1, 60)]
-    public void The_count_covers_the_allocated_bytes_while_scattered_keys_are_removed(int length, bool expires, int range, int prefix = 0)
+    public void The_count_equals_the_allocated_bytes_while_scattered_keys_are_removed(int length, bool expires, int range, int prefix = 0)
     {
         var (space, random) = (CreateSpace(), new SeededRandom(1));
         var keys = Enumerable.Range(0, 1_000_000 / (length + 16)).Select(i => StoreFixture.Value(i, length)).ToList();
         keys.ForEach(key => key.AsSpan(0, prefix).Clear());
-        // The count includes the prefix of each key, and for long keys also separators for a common prefix.
-        var least = prefix > 0 ? 0.3 : length < 500 ? 0.65 : 0.5;
         for (var i = 0; i < keys.Count; i++)
         {
             space.Set(keys[i], new IndexEntry(8, 100, expires ? ExpiryOf(i) : 0));
@@ -128,7 +121,7 @@ public sealed class IndexMemoryTests
         {
             if (i % (keys.Count / range / 20) == 0)
             {
-                Assert.InRange((double)AllocatedBytes(space) / (space.Usage.IndexBytes + StoreSpace.OwnBytes), least, 1.1);
+                Assert.InRange((double)AllocatedBytes(space) / (space.Usage.IndexBytes + StoreSpace.OwnBytes), 0.98, 1.02);
                 // After a backup, the changed leaves are copies.
                 if (i % 3 == 0)
                     space.Keys.FreezeRoot();
@@ -156,6 +149,57 @@ public sealed class IndexMemoryTests
         Assert.InRange(AllocatedBytes(space) - AllocatedBytes(space.Usage), StoreSpace.OwnBytes * 3 / 4, StoreSpace.OwnBytes);
     }
 
+    [Theory]
+    [InlineData(16)]
+    [InlineData(300)]
+    [InlineData(765)]
+    [InlineData(1_150)]
+    [InlineData(1_540)]
+    [InlineData(2_300)]
+    public void Neither_the_runs_of_a_start_nor_its_leaves_take_much_more_than_the_index_did(int length)
+    {
+        var (index, pool) = (new KeyIndex(), new SlabPool());
+        var (run, builder) = (new SortedRun(pool), new IndexBuilder(pool));
+        for (var i = 0; i < 5_000; i++)
+        {
+            index.Set(KeyOf(i, length), new IndexEntry(8, 1), out _);
+            builder.Append(KeyOf(i, length), new IndexEntry(8, 1));
+            run.Append(KeyOf(i, length), i == 0 ? 0 : KeyBatch.SharedLength(KeyOf(i - 1, 4), KeyOf(i, 4)), new IndexEntry(8, 1));
+        }
+
+        Assert.InRange(builder.Build().Bytes, 1, index.Bytes * 1.06);
+        Assert.InRange(run.Bytes, 1, index.Bytes * 1.2);
+    }
+
+    [Fact]
+    public void One_new_key_in_each_full_leaf_enlarges_the_index_by_a_third_at_most()
+    {
+        var index = new KeyIndex();
+        for (var i = 0; i < 100_000; i += 2)
+            index.Set(StoreFixture.Key(i), new IndexEntry(8, 1), out _);
+        var before = index.Bytes;
+        for (var i = 1; i < 100_000; i += 400)
+            index.Set(StoreFixture.Key(i), new IndexEntry(8, 1), out _);
+        Assert.InRange(index.Bytes, before, before * 4 / 3);
+    }
+
+    [Fact]
+    public void The_store_counts_the_leaves_that_only_a_snapshot_needs()
+    {
+        using var fixture = new StoreFixture();
+        for (var i = 0; i < 5_000; i++)
+            fixture.Put(i, [1]);
+        using (fixture.Group.OpenSnapshot())
+        {
+            Assert.Equal(0, fixture.Store.FrozenIndexBytes);
+            for (var i = 0; i < 2_500; i += 100)
+                fixture.Put(i, [2]);
+            Assert.InRange((double)fixture.Store.FrozenIndexBytes / fixture.Store.IndexBytes, 0.4, 0.6);
+        }
+
+        Assert.Equal(0, fixture.Store.FrozenIndexBytes);
+    }
+
     [Fact]
     public void A_removed_long_key_frees_its_memory()
     {
@@ -163,7 +207,7 @@ public sealed class IndexMemoryTests
         index.Set(KeyOf(1, 16), new IndexEntry(8, 1), out _);
         index.Set(KeyOf(2, 60_000), new IndexEntry(8, 1), out _);
         index.Remove(KeyOf(2, 60_000), out _);
-        Assert.InRange(index.FreezeRoot().FrozenBytes, 1, 1_000);
+        Assert.InRange(index.FreezeRoot().Bytes, 1, 1_000);
     }
 
     [Fact]

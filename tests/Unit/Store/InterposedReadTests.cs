@@ -1,4 +1,3 @@
-using FASTER.core;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Faster;
@@ -45,33 +44,34 @@ public sealed class InterposedReadTests
         Assert.Equal(StoreFixture.Value(2, 300), snapshots.Finish());
     }
 
-    /// <summary>FASTER drops such a read without a result, which must not look like a missing key.</summary>
     [Fact]
-    public void A_read_that_began_with_a_checkpoint_finds_a_key_that_is_overwritten_meanwhile()
+    public void A_checkpoint_is_taken_although_some_reader_is_always_in_the_pages()
     {
-        var files = new InterposedFileSystem(new SimulatedFileSystem());
-        using var mayWrite = new ManualResetEventSlim();
-        using var store = FasterStateStore.Open(files, "/store", StoreFixture.Small with { IsSynchronous = false });
-        var group = store.Open(1);
-        for (var i = 1UL; i < 400; i++)
-            Put(group, i, (int)i);
-        Assert.True(store.TryBeginCheckpoint());
-        Complete(store);
-        var kv = (FasterKV<SpanByte, SpanByte>)FasterInternals.Get(store, "_kv")!;
-        var epoch = (LightEpoch)FasterInternals.Get(kv, "epoch")!;
-        Put(group, 400, 400);
-        files.BeforeWrite = _ => mayWrite.Wait(Patience);
+        using var fixture = new StoreFixture(StoreFixture.Small with { IsSynchronous = false });
+        fixture.Put(1, [1]);
+        var memory = (LogMemory)FasterInternals.Get(fixture.Store, "_memory")!;
+        var (entered, isOver) = (0L, false);
+        List<Thread> readers = [new(ReadInTurns), new(ReadInTurns)];
+        readers.ForEach(reader => reader.Start());
+        Wait.Until(() => Volatile.Read(ref entered) > 1);
+        RunShard(fixture.Checkpoint, Stop);
+        Stop();
 
-        // A thread in the epoch keeps the checkpoint in its first phase, and the unfinished write keeps it from ending.
-        Assert.True(kv.TryInitiateHybridLogCheckpoint(out _, CheckpointType.FoldOver));
-        epoch.Resume();
-        using var reader = new HeldReader(files, group, 1);
-        epoch.Suspend();
-        Put(group, 401, 1);
-        var value = reader.Finish();
-        mayWrite.Set();
-        Assert.NotNull(value);
-        Assert.Equal(Read(group, 1), value);
+        void ReadInTurns()
+        {
+            while (!Volatile.Read(ref isOver))
+            {
+                using var epoch = memory.Protect();
+                var own = Interlocked.Increment(ref entered);
+                SpinWait.SpinUntil(() => Volatile.Read(ref entered) > own || Volatile.Read(ref isOver));
+            }
+        }
+
+        void Stop()
+        {
+            Volatile.Write(ref isOver, true);
+            readers.ForEach(reader => reader.Join());
+        }
     }
 
     /// <summary>FASTER can ask for a page on any thread that enters it.</summary>
@@ -141,10 +141,9 @@ public sealed class InterposedReadTests
     public void A_reader_tries_again_after_a_snapshot_was_installed()
     {
         var files = new InterposedFileSystem(new SimulatedFileSystem());
-        using var store = FasterStateStore.Open(files, "/store", StoreFixture.Small);
+        using var store = FasterStateStore.Open(files, "/store", StoreFixture.Small with { SegmentBytes = 1 << 20 });
         var group = store.Open(1);
         Put(group, 1, 0);
-        Remove(group, 2, 0);
         // Writes more records, so that the key's record is on disk only.
         for (var i = 3UL; i < 400; i++)
             Put(group, i, (int)i);
@@ -172,6 +171,13 @@ public sealed class InterposedReadTests
         Assert.True(entered.Wait(TimeSpan.FromMinutes(1)), "the reader does not go to the disk");
         files.BeforeRead = null;
         Install(snapshot, group);
+        for (var index = 1_001UL; store.ReclaimedEnd < StoreFixture.Small.PageBytes; index++)
+        {
+            Put(group, index, 1);
+            Assert.True(store.TryBeginCheckpoint());
+            Complete(store);
+        }
+
         leave.Set();
         reader.Join();
         Assert.True(found);
@@ -207,12 +213,6 @@ public sealed class InterposedReadTests
     private static void Put(IGroupState group, ulong index, int key)
     {
         group.Write(Keyspace.User, StoreFixture.Key(key), new RecordHeader(index, 0), StoreFixture.Value(key, 300));
-        group.CompleteEntry(new AppliedPosition(index, 1, 0));
-    }
-
-    private static void Remove(IGroupState group, ulong index, int key)
-    {
-        Assert.True(group.Remove(Keyspace.User, StoreFixture.Key(key)));
         group.CompleteEntry(new AppliedPosition(index, 1, 0));
     }
 

@@ -206,7 +206,7 @@ public sealed class LogWindowTests
         for (var i = 0; i < 4000; i++)
             fixture.Group.Write(Keyspace.User, StoreFixture.Value(i % 2000, 48), new RecordHeader(1, i % 2 * 1000), StoreFixture.Value(i, i % 7));
         fixture.Complete();
-        var real = fixture.Store.Spaces.Values.Sum(space => space.Keys.FreezeRoot().FrozenBytes + space.Expiries.FreezeRoot().FrozenBytes);
+        var real = fixture.Store.Spaces.Values.Sum(space => space.Keys.FreezeRoot().Bytes + space.Expiries.FreezeRoot().Bytes);
         var full = fixture.Store.IndexBytes;
         Assert.InRange(full - empty, real, real * 3 / 2);
         fixture.Checkpoint();

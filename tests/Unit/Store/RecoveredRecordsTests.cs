@@ -53,23 +53,25 @@ public class RecoveredRecordsTests
         }
     }
 
-    [Fact]
-    public void Sorting_takes_little_more_memory_than_the_budget_counts_however_many_records_are_overwritten()
+    [Theory]
+    [InlineData(0, 60)]
+    [InlineData(1, 36)]
+    public void Sorting_takes_bounded_memory_however_many_records_are_overwritten(long roomyBytes, int bytesPerKey)
     {
         const int Keys = 50_000;
         var random = new Random(1);
         var spaces = CreateSpaces(new LogUsage(1 << 20));
         var keys = Enumerable.Range(0, Keys).Select(i => Stored(new Incarnation(1), $"key:{i:D12}")).ToArray();
         var before = GC.GetAllocatedBytesForCurrentThread();
-        using var records = new RecoveredRecords(spaces, Keys, 500, _ => { }, null);
+        using var records = new RecoveredRecords(spaces, Keys, 500, _ => { }, null, roomyBytes: roomyBytes);
         for (var i = 1; i <= 10 * Keys; i++)
             records.Add(keys[random.Next(Keys)], new IndexEntry(8 * i, 1));
         records.Finish();
         var allocated = GC.GetAllocatedBytesForCurrentThread() - before;
 
-        var index = spaces[new Incarnation(1)].Keys.FreezeRoot().FrozenBytes;
+        var index = spaces[new Incarnation(1)].Keys.FreezeRoot().Bytes;
         Assert.InRange(index, 15 * Keys, 18 * Keys);
-        Assert.InRange(allocated, index, Keys * StoreSpace.IndexSize(16, hasExpiry: false) * 5 / 4);
+        Assert.InRange(allocated, index, Keys * bytesPerKey);
     }
 
     [Fact]

@@ -11,12 +11,14 @@ namespace RaftKv.Tests.Unit.Store;
 /// <summary>A small store on a simulated disk, with the steps that most tests need.</summary>
 internal sealed class StoreFixture : IDisposable
 {
+    private readonly int _level;
     private ulong _index;
 
-    public StoreFixture(FasterStoreOptions? options = null)
+    public StoreFixture(FasterStoreOptions? options = null, int level = RecordChains.EndLevel)
     {
+        _level = level;
         Options = options ?? Small;
-        Store = FasterStateStore.Open(Disk, "/store", Options);
+        Store = Open();
     }
 
     /// <summary>Four pages of 16 KiB in memory, so most records are on disk.</summary>
@@ -69,7 +71,7 @@ internal sealed class StoreFixture : IDisposable
         Store.Dispose();
         Disk = Disk.Crash(seed);
         Disk.Capacity = capacity;
-        Store = FasterStateStore.Open(Disk, "/store", Options);
+        Store = Open();
         _index = Group.Applied.Index;
     }
 
@@ -83,4 +85,12 @@ internal sealed class StoreFixture : IDisposable
     }
 
     public void Dispose() => Store.Dispose();
+
+    private FasterStateStore Open()
+    {
+        var store = FasterStateStore.Open(Disk, "/store", Options);
+        store.DirectoryLevel = () => _level;
+        store.TryEndChains();
+        return store;
+    }
 }

@@ -82,6 +82,12 @@ internal sealed partial class CutMonitor(Replica replica, ReplicaContext context
         NextDeadline = Cuts.Open.Count == 0 ? long.MaxValue : now + CheckInterval;
     }
 
+    public void EndOpen(CutEnd reason)
+    {
+        foreach (var cut in Cuts.Open)
+            End(cut, reason);
+    }
+
     /// <summary>Ends all cuts and forgets the keys of earlier ones: <see cref="GroupCuts.EndAll"/>.</summary>
     public void EndAll()
     {

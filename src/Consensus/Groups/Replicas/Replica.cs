@@ -8,6 +8,7 @@ using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
 using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
 
@@ -355,6 +356,13 @@ internal sealed class Replica : IReplicaAccess
         HeldWrites.OnPeerDisconnected(peer);
         Core.OnPeerDisconnected(peer, _context.Now);
         _leaderSearch.OnPeerDisconnected(peer);
+    }
+
+    /// <summary>Ends the open cuts and the snapshot that is being sent, to free their memory.</summary>
+    public void EndFrozenStates()
+    {
+        Cuts.EndOpen(CutEnd.NoMemory);
+        _snapshotSender.Postpone();
     }
 
     public void Tick(long now)

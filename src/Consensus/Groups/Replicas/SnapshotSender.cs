@@ -146,6 +146,15 @@ internal sealed class SnapshotSender(Replica replica, ReplicaContext context)
         Close();
     }
 
+    /// <summary>Ends the running transfer. Its follower gets a new snapshot later.</summary>
+    public void Postpone()
+    {
+        if (_reader is null)
+            return;
+        _pausedUntil[_peer] = context.Now + OfferAgainAfter;
+        End();
+    }
+
     public void Tick(long now)
     {
         if (_reader is null)

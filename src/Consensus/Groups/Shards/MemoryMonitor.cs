@@ -69,6 +69,7 @@ internal sealed partial class MemoryMonitor(int shard, ReplicaContext context, I
             Announce(_budget.Shortage);
         WakeOtherShards();
         SaveRemovals();
+        LimitFrozenIndexes();
         foreach (var replica in context.Replicas)
             replica.Results.Update();
     }
@@ -92,6 +93,18 @@ internal sealed partial class MemoryMonitor(int shard, ReplicaContext context, I
         context.Checkpoints.Request();
     }
 
+    /// <summary>Writes copy the parts of an index that a backup or a snapshot still reads. These end before the copies fill the heap.</summary>
+    private void LimitFrozenIndexes()
+    {
+        var bytes = store.FrozenIndexBytes;
+        if (bytes < _budget.Limit / 16 / context.Configuration.Shards
+            || _budget.DataBytes + _budget.BytesOf(MemoryPart.Backups) <= _budget.CopyCeiling)
+            return;
+        LogFrozenEnded(bytes >> 20);
+        foreach (var replica in context.Replicas)
+            replica.EndFrozenStates();
+    }
+
     private void Measure()
     {
         long sessions = 0, results = 0, cuts = 0;
@@ -106,7 +119,7 @@ internal sealed partial class MemoryMonitor(int shard, ReplicaContext context, I
         Report(MemoryPart.Indexes, _measuredIndexBytes);
         Report(MemoryPart.Sessions, sessions);
         Report(MemoryPart.Requests, results + context.Inbox.FrameBytes + context.Outbox.WaitingBytes + context.LongCommands.MemoryBytes);
-        Report(MemoryPart.Backups, cuts);
+        Report(MemoryPart.Backups, cuts + store.FrozenIndexBytes);
         Report(MemoryPart.Pages, store.PageBytes);
         Report(MemoryPart.Entries, context.CachedLog.Bytes);
         Report(MemoryPart.History, context.Histories.Used);
@@ -181,4 +194,8 @@ internal sealed partial class MemoryMonitor(int shard, ReplicaContext context, I
 
     [LoggerMessage(412, LogLevel.Information, "the node has memory for the writes of all tenants again")]
     private partial void LogEnded();
+
+    [LoggerMessage(419, LogLevel.Warning, "running backups and snapshots end, because the node has no memory for {mebibytes} MiB of their indexes. "
+        + "Remove data, write less meanwhile, or give the process more memory")]
+    private partial void LogFrozenEnded(long mebibytes);
 }

@@ -170,6 +170,9 @@ public enum CutEnd : byte
 
     /// <summary>The cut was not read for too long.</summary>
     Idle = 2,
+
+    /// <summary>The node has no memory for the keys of the cut beside the present ones.</summary>
+    NoMemory = 3,
 }
 
 /// <summary>A group's state at a cut.</summary>

@@ -123,11 +123,11 @@ public sealed class StateReader
     {
         (found, header) = (false, default);
         var space = new Space(partition, Keyspace.User);
-        if (!canWait && _machine.State.TryReadAtOnce(space, key, value, out found, out header))
+        if (key.Length > CommandLimits.KeyCeiling)
             return true;
-        if (!canWait && !IsInMemory(partition, key))
-            return false;
-        found = key.Length <= CommandLimits.KeyCeiling && _machine.State.Read(space, key, value, out header);
+        if (!canWait)
+            return _machine.State.TryReadAtOnce(space, key, value, out found, out header);
+        found = _machine.State.Read(space, key, value, out header);
         return true;
     }
 }

@@ -32,7 +32,8 @@ internal sealed class BatchPipeline(int capacity, WorkerThread? worker) : IDispo
     /// <summary>Returns when all added keys are consumed.</summary>
     public void Flush()
     {
-        HandOver();
+        if (_filled.Count > 0)
+            HandOver();
         WaitForWorker();
     }
 

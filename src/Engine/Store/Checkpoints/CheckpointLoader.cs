@@ -5,8 +5,8 @@ using RaftKv.Engine.Store.HybridLog;
 namespace RaftKv.Engine.Store.Checkpoints;
 
 /// <summary>
-/// Loads a checkpoint into a new FasterKV. FASTER itself recovers only its addresses and sessions. One pass over the log verifies the blocks
-/// and fills the indexes, and then the newest part of the log is read into the pages. Changes no file.
+/// Loads a checkpoint into a new FasterKV. FASTER itself recovers only its addresses and sessions. The key files, and the pages of the log
+/// that have none, fill the indexes, and then the newest part of the log is read into the pages. Changes no file.
 /// </summary>
 internal static class CheckpointLoader
 {
@@ -15,6 +15,9 @@ internal static class CheckpointLoader
 
     /// <summary>Bytes of log for each record of a batch. So the batches of a short log take little memory.</summary>
     private const int LogBytesPerBatchRecord = 8 << 10;
+
+    /// <summary>Pages that cannot hold one part in so many of the log stay almost empty, because few reads would gain from them.</summary>
+    private const int LoadedShare = 3;
 
     /// <summary>Lets FASTER recover from the manifest's metadata, without reading the log.</summary>
     public static unsafe void RecoverMetadata(FasterKV<SpanByte, SpanByte> kv, CheckpointMetadata metadata, StoreManifest manifest)
@@ -40,19 +43,19 @@ internal static class CheckpointLoader
     /// <param name="sharedBytes">Memory for key indexes and pages together. It raises the window's limit to what the indexes leave.</param>
     /// <exception cref="StoreDamagedException">A block is missing or damaged, and cannot be restored.</exception>
     public static long LoadRecords(
-        FasterKV<SpanByte, SpanByte> kv, StoreManifest manifest, HybridLogDevice device, LogMemory memory, LogWindow window,
+        FasterKV<SpanByte, SpanByte> kv, StoreManifest manifest, HybridLogDevice device, KeyFiles keyFiles, LogMemory memory, LogWindow window,
         IReadOnlyDictionary<Incarnation, StoreSpace> spaces, long sharedBytes, WorkerThread? worker)
     {
-        var firstPageInMemory = (manifest.Tail / manifest.PageBytes) + 1 - kv.Log.BufferSize;
-        var batchRecords = (int)Math.Clamp((manifest.Tail - manifest.Begin) / LogBytesPerBatchRecord, 16, MaxBatchRecords);
-        var reader = new CheckpointReader(device, manifest);
-        var hashes = new RecoveredHashIndex(kv, manifest.Keys);
-        using var records = new RecoveredRecords(spaces, manifest.Keys, batchRecords, hashes.Add, worker);
-        reader.ReadRecords(records, firstPageInMemory * manifest.PageBytes);
-        window.Limit = Math.Max(window.Limit, sharedBytes - records.MaxIndexBytes);
-        var head = reader.FindHead(manifest.Tail - window.WriteLimit);
-        // The merge keeps less than two processors busy.
-        var pages = worker is null ? null : Task.Run(() => reader.LoadPages(head, memory, window));
+        var length = manifest.Tail - manifest.Begin;
+        var batchRecords = (int)Math.Clamp(length / LogBytesPerBatchRecord, 16, MaxBatchRecords);
+        var reader = new CheckpointReader(device, manifest, ((manifest.Tail / manifest.PageBytes) + 1 - kv.Log.BufferSize) * manifest.PageBytes);
+        var hashes = manifest.HasChains ? new RecoveredHashIndex(kv, manifest.Keys) : null;
+        using var records = new RecoveredRecords(
+            spaces, manifest.Keys, batchRecords, hashes is null ? null : hashes.Add, worker, manifest.Begin, roomyBytes: sharedBytes / 2 * 3);
+        var hasKeyFiles = false;
+        reader.ReadLog(records.Add, isKnown: from => keyFiles.TryLoad(manifest, from, records) && (hasKeyFiles = true));
+        // The merge keeps less than two processors busy. But a small window first has to know what the indexes leave.
+        var pages = worker is not null && (window.Limit >= length || window.IsAtLargestWriteLimit) ? Task.Run(LoadPages) : null;
         try
         {
             records.Finish();
@@ -62,18 +65,26 @@ internal static class CheckpointLoader
             pages?.GetAwaiter().GetResult();
         }
 
+        window.Limit = Math.Max(window.Limit, sharedBytes - spaces.Values.Sum(space => space.Usage.IndexBytes));
         if (pages is null)
-            reader.LoadPages(head, memory, window);
-        if (hashes.IsOverfull)
+            LoadPages();
+        if (hashes is { IsOverfull: true })
         {
             hashes.KeepOnly(spaces.Values);
-            records.Repeat(() => new CheckpointReader(device, manifest).ReadRecords(records, manifest.Tail), hashes.Add);
+            records.Repeat(() => new CheckpointReader(device, manifest).ReadLog(records.Add, isKnown: static _ => false), hashes.Add);
         }
 
-        var allocator = FasterInternals.Get(kv, "hlog")!;
-        FasterInternals.Set(allocator, "HeadAddress", head);
-        FasterInternals.Set(allocator, "SafeHeadAddress", head);
-        FasterInternals.Set(allocator, "ClosedUntilAddress", head);
-        return hashes.Entries;
+        return hashes?.Entries ?? 0;
+
+        void LoadPages()
+        {
+            var isWorthIt = !hasKeyFiles || window.WriteLimit * LoadedShare >= length;
+            var head = reader.FindHead(isWorthIt ? manifest.Tail - window.WriteLimit : StoreRecovery.BlockStart(manifest.Tail));
+            var allocator = FasterInternals.Get(kv, "hlog")!;
+            FasterInternals.Set(allocator, "HeadAddress", head);
+            FasterInternals.Set(allocator, "SafeHeadAddress", head);
+            FasterInternals.Set(allocator, "ClosedUntilAddress", head);
+            reader.LoadPages(head, memory, window);
+        }
     }
 }

@@ -5,8 +5,8 @@ using RaftKv.Engine.Store.Keys;
 namespace RaftKv.Engine.Store.Checkpoints;
 
 /// <summary>
-/// Builds the indexes of a store from the records of its log. A worker sorts a batch of records, while the next one is read and added to
-/// the hash index. At the end, the key indexes are built from the sorted keys, and the expiry indexes from them.
+/// Builds the indexes of a store from records and sorted runs. A worker sorts a batch of records, while the next one is read.
+/// At the end, the key indexes are built from the sorted keys, and the expiry indexes from them.
 /// </summary>
 /// <remarks>Invariant: the last record of a key wins, also within a batch (RecoveredRecordsTests).</remarks>
 internal sealed class RecoveredRecords : IDisposable
@@ -16,10 +16,7 @@ internal sealed class RecoveredRecords : IDisposable
     private readonly BatchPipeline _pipeline;
     private readonly KeySorter _sorter;
     private readonly IndexBuilder _builder;
-
-    // The space of the last added record; null if that was garbage. No space has incarnation 0.
-    private Incarnation _lastIncarnation;
-    private StoreSpace? _lastSpace;
+    private readonly LiveRecords _live;
     private bool _hasExpiries;
 
     /// <summary>The space whose index the worker is building.</summary>
@@ -30,36 +27,34 @@ internal sealed class RecoveredRecords : IDisposable
     /// <param name="batchRecords">Maximum number of records in a batch.</param>
     /// <param name="addToHashIndex">Receives each batch in the order of the log.</param>
     /// <param name="worker">Null to do all work on the calling thread.</param>
+    /// <param name="logBegin">Records below this address are garbage.</param>
+    /// <param name="roomyBytes">See <see cref="KeySorter"/>.</param>
     public RecoveredRecords(
-        IReadOnlyDictionary<Incarnation, StoreSpace> spaces, long keys, int batchRecords, Action<KeyBatch> addToHashIndex, WorkerThread? worker)
+        IReadOnlyDictionary<Incarnation, StoreSpace> spaces, long keys, int batchRecords, Action<KeyBatch>? addToHashIndex, WorkerThread? worker,
+        long logBegin = 0, long roomyBytes = 0)
     {
         _spaces = spaces;
-        _sorter = new KeySorter(_pool, keys);
+        _live = new LiveRecords(spaces, logBegin);
+        _sorter = new KeySorter(_pool, keys, roomyBytes) { IsLive = new LiveRecords(spaces, logBegin).Contains };
         _builder = new IndexBuilder(_pool);
         _pipeline = new BatchPipeline(batchRecords, worker) { OnFilled = addToHashIndex, Consumer = _sorter.Add };
     }
-
-    /// <summary>Memory that the key indexes would take if all added records were live.</summary>
-    public long MaxIndexBytes { get; private set; }
 
     /// <summary>Adds the next record of the log, unless it is known to be garbage.</summary>
     /// <param name="storedKey">The key as stored in FASTER.</param>
     /// <param name="entry">Address and properties of the record. A tombstone has the length <see cref="KeySorter.Removed"/>.</param>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
-    public void Add(ReadOnlySpan<byte> storedKey, in IndexEntry entry)
+    public void Add(ReadOnlySpan<byte> storedKey, IndexEntry entry)
     {
-        var incarnation = Incarnation.Read(storedKey);
-        if (incarnation.Number != _lastIncarnation.Number)
-        {
-            _lastIncarnation = incarnation;
-            _spaces.TryGetValue(incarnation, out _lastSpace);
-        }
+        if (_live.Contains(storedKey, entry.Address))
+            _pipeline.Add(storedKey, entry);
+    }
 
-        if (_lastSpace is null || _lastSpace.Removed.Contains(storedKey[Incarnation.Size..], entry.Address))
-            return;
-        _hasExpiries |= entry.HasExpiry;
-        MaxIndexBytes += StoreSpace.IndexSize(storedKey.Length - Incarnation.Size, entry.HasExpiry);
-        _pipeline.Add(storedKey, entry);
+    /// <summary>Adds the next records of the log, as the bytes of a <see cref="SortedRun"/>.</summary>
+    public void AddRun(ReadOnlySpan<byte> run)
+    {
+        _pipeline.Flush();
+        _sorter.Add(SortedRun.Read(run, _pool));
     }
 
     /// <summary>Builds the indexes of the spaces.</summary>
@@ -88,6 +83,7 @@ internal sealed class RecoveredRecords : IDisposable
     {
         const int Prefix = Incarnation.Size + StoreSpace.ExpiryPrefix;
         _pipeline.Consumer = _sorter.Add;
+        _sorter.IsLive = null;
         Span<byte> stored = [];
         foreach (var space in _spaces.Values)
         {
@@ -134,6 +130,7 @@ internal sealed class RecoveredRecords : IDisposable
             var key = sorted.KeyAt(i)[Incarnation.Size..];
             var entry = sorted.EntryAt(i);
             _builder.Append(key, entry);
+            _hasExpiries |= entry.HasExpiry;
             if (!areExpiries)
                 _built.CountLoaded(key.Length, entry);
         }
@@ -142,7 +139,7 @@ internal sealed class RecoveredRecords : IDisposable
     private void CompleteIndex(bool areExpiries)
     {
         if (areExpiries)
-            _built?.Expiries.Load(_builder.Build());
+            _built?.LoadExpiries(_builder.Build());
         else
             _built?.LoadKeys(_builder.Build());
         _built = null;

@@ -21,7 +21,7 @@ internal sealed class StoreCheckpointer(
     string directory,
     StoreManifest last,
     FasterKV<SpanByte, SpanByte> kv,
-    ClientSession<SpanByte, SpanByte, Empty, ReadResult, Empty, StoreFunctions> session,
+    ClientSession<SpanByte, SpanByte, Empty, Empty, Empty, StoreFunctions> session,
     CheckpointMetadata metadata,
     HybridLogDevice device,
     WrittenLog written,
@@ -38,6 +38,9 @@ internal sealed class StoreCheckpointer(
     /// <summary>Begin and end of the log that the last checkpoint needs, in whole blocks. Thread-safe.</summary>
     public (long Begin, long End) DurableLog =>
         Volatile.Read(ref _last) is var last ? (StoreRecovery.BlockStart(last.Begin), StoreRecovery.BlockStart(last.Tail)) : default;
+
+    /// <summary>The newest durable checkpoint.</summary>
+    public StoreManifest Last => _last;
 
     /// <summary>True while a checkpoint is being taken.</summary>
     public bool IsRunning => _current is not null;
@@ -61,7 +64,7 @@ internal sealed class StoreCheckpointer(
         }
 
         // This thread is the only one that writes, and it is between two entries. The loop waits for the current reads of other threads,
-        // which takes microseconds: a thread that waits for the disk has left FASTER's epoch (HybridLogDevice.ReadAsync).
+        // which takes microseconds: a thread that waits for the disk has left FASTER's epoch.
         while (kv.SystemState.Phase is not (Phase.WAIT_FLUSH or Phase.PERSISTENCE_CALLBACK or Phase.REST))
         {
             device.ThrowIfFailed();

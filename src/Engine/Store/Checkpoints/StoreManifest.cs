@@ -68,7 +68,7 @@ internal sealed record StoreManifest
 
     /// <summary>
     /// Size of the hash index. Records are chained on disk by their bucket. A larger index splits these chains and
-    /// finds all records; a smaller one would not.
+    /// finds all records; a smaller one would not. From feature level 6 on it is 0, and records are not chained.
     /// </summary>
     public long IndexBytes { get; init; }
 
@@ -83,6 +83,9 @@ internal sealed record StoreManifest
     public byte[] Metadata { get; init; } = [];
 
     public byte[] LastBlock { get; init; } = [];
+
+    /// <summary>True if versions below feature level 6 can find all records.</summary>
+    public bool HasChains => IndexBytes != 0 || Metadata.Length == 0;
 
     private bool HasRanges => Groups.Any(group => group.Spaces.Any(space => space.Removed.Count > 0));
 

@@ -25,7 +25,7 @@ internal static class StoreRecovery
     /// directory gets a manifest before the first file of the log. So a log without a manifest is damage, not a new store.
     /// </summary>
     /// <param name="create">Creates a store that has not read its log yet.</param>
-    /// <param name="load">Reads every block of the log. Throws <see cref="StoreDamagedException"/> if one cannot be restored.</param>
+    /// <param name="load">Reads the keys. Throws <see cref="StoreDamagedException"/> if a block cannot be restored.</param>
     /// <param name="start">Called for the store that is returned. No file is cut or deleted before that store is loaded.</param>
     /// <exception cref="StoreDamagedException">There is no intact checkpoint.</exception>
     /// <exception cref="UnsupportedFormatException">The newest manifest is of a later format, or of another version of FASTER.</exception>

@@ -1,17 +1,19 @@
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store.HybridLog;
+using RaftKv.Engine.Store.Keys;
 
 namespace RaftKv.Engine.Store.Faster;
 
 /// <summary>
-/// Reads records below the log's head from its files, by address. That needs none of the store's few readers, so any number of threads can wait
-/// for the disk. <see cref="LogScan"/> describes the layout of a record. Thread-safe.
+/// Reads records below the log's head from its files, by address. Any number of threads can wait for the disk.
+/// <see cref="LogScan"/> describes the layout of a record. Thread-safe.
 /// </summary>
 /// <remarks>Invariant: no thread reads after <see cref="Close"/> has returned (EvictedRecordsTests).</remarks>
 internal sealed class EvictedRecords(HybridLogDevice device)
 {
-    private const int Word = 8, BlockSize = HybridLogDevice.BlockSize;
+    private const int Word = 8, BlockSize = HybridLogDevice.BlockSize, MaxShortBytes = 4 * BlockSize;
 
     private readonly RunningReads _reads = new();
 
@@ -28,8 +30,26 @@ internal sealed class EvictedRecords(HybridLogDevice device)
         }
         catch (StoreDamagedException damage) when (device.Failure is null)
         {
+            device.ReportDamage(address, address + 1);
             throw new UnreadableRecordException(damage.Message, damage);
         }
+    }
+
+    /// <summary>Reads a record of a few blocks from the page cache, with one call. Otherwise it returns false, and appends nothing.</summary>
+    [SkipLocalsInit]
+    public bool TryReadShort(in IndexEntry entry, int keyLength, PooledBuffer value, out RecordHeader header)
+    {
+        header = default;
+        var start = entry.Address + Word + ((sizeof(int) + Incarnation.Size + keyLength + Word - 1) & -Word) + sizeof(int);
+        var offset = (int)(start % BlockSize);
+        var end = offset + RecordHeader.Size + entry.ValueLength;
+        Span<byte> blocks = stackalloc byte[MaxShortBytes];
+        using var read = _reads.Enter();
+        if (end > blocks.Length || !read.IsAdmitted || !device.TryReadCached(start - offset, blocks[..end]))
+            return false;
+        header = RecordHeader.Read(blocks[offset..]);
+        value.Write(blocks[(offset + RecordHeader.Size)..end]);
+        return true;
     }
 
     /// <summary>Waits for the current reads.</summary>

@@ -91,7 +91,7 @@ internal sealed class FasterFrozenState(
     {
         private static readonly IndexNode Empty = new IndexLeaf(0);
 
-        public long MeasureUnsharedBytes() => indexes.Sum(i => i.Value.FrozenBytes - (findPresent(i.Key)?.BytesSharedWith(i.Value) ?? 0));
+        public long MeasureUnsharedBytes() => indexes.Sum(i => i.Value.Bytes - (findPresent(i.Key)?.BytesSharedWith(i.Value) ?? 0));
 
         public bool Contains(Space space, ReadOnlySpan<byte> key) => KeyIndex.TryGet(RootOf(space), key, out _);
 

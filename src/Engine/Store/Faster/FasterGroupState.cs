@@ -72,16 +72,16 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
     }
 
     public bool IsInMemory(Space space, ReadOnlySpan<byte> key) =>
-        !Volatile.Read(ref _spaces).TryGetValue(space.Order, out var found) || _store.IsInMemory(found.Incarnation, key);
+        !Volatile.Read(ref _spaces).TryGetValue(space.Order, out var found) || _store.IsInMemory(found, key);
 
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public bool TryReadAtOnce(Space space, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
     {
         _store.ThrowIfFailed();
         (found, header) = (false, default);
-        return Volatile.Read(ref _spaces).TryGetValue(space.Order, out var searched)
-            && _store.KeySearch.TryRead(searched, key, value, out found, out header)
-            && (found || Volatile.Read(ref _spaces).GetValueOrDefault(space.Order) == searched);
+        var searched = FindPublished(space);
+        return (searched is null || _store.KeySearch.TryRead(searched, key, value, out found, out header))
+            && (found || FindPublished(space) == searched);
     }
 
     public bool TryGetHeader(Space space, ReadOnlySpan<byte> key, out RecordHeader header) => TryReadRecord(space, key, null, out header);
@@ -133,7 +133,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
     {
         var target = FindWritten(space) ?? BeginWriting(space);
         using var change = ChangeCount.Begin(ref target.Keys.Changes);
-        if (!_store.IsCheckpointRunning && TryFind(target, key, out var address) && _store.Resident.TryOverwrite(address, header, value))
+        if (TryFind(target, key, out var address) && !_store.IsCheckpointRunning && _store.Resident.TryOverwrite(address, header, value))
         {
             if (header.Kind == ValueKind.Run)
                 target.Set(key, IndexEntry.Of(address, header, value, value.Length));
@@ -143,7 +143,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         _rangeRemovals?.OnWriting(target, key);
         var hadExpiry = RemoveExpiry(target, key);
         var count = target.Keys.Count;
-        _store.PutRecord(target, key, header, value, hadExpiry);
+        _store.PutRecord(target, key, header, value, hadExpiry, address);
         if (hadExpiry || header.ExpireAt != 0)
             UpdateEarliestExpiry(target);
         return target.Keys.Count > count;
@@ -165,7 +165,7 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
             return false;
         using var change = ChangeCount.Begin(ref target.Keys.Changes);
         var hadExpiry = RemoveExpiry(target, key);
-        _store.Delete(target, key);
+        _store.Delete(target, key, address);
         if (hadExpiry)
             UpdateEarliestExpiry(target);
         return true;

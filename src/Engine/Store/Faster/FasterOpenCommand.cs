@@ -12,8 +12,8 @@ internal sealed class FasterOpenCommand(FasterStateStore store, Action onDispose
     private readonly PinnedRecords _records = store.PinRecords();
     private int _pins = 1;
 
-    // 0 unless the command holds compaction.
-    private long _ticket;
+    // Null unless the command holds compaction.
+    private long? _ticket;
 
     /// <summary>Keeps the records that the command has seen since its start, also beyond its end.</summary>
     public IPinnedRecords Pin()
@@ -25,20 +25,20 @@ internal sealed class FasterOpenCommand(FasterStateStore store, Action onDispose
     /// <summary>Stops compaction, and the next removal of entries from the hash index, until the command has ended.</summary>
     public void HoldCompaction()
     {
-        if (_ticket != 0)
+        if (_ticket is not null)
             return;
         store.CompactionHolds++;
-        _ticket = store.Sweeper.Commands.Open();
+        _ticket = store.Sweeper?.Commands.Open() ?? 0;
     }
 
     public void OnSliceEnded() => store.OnEntryApplied();
 
     public void Dispose()
     {
-        if (_ticket != 0)
+        if (_ticket is { } ticket)
         {
             store.CompactionHolds--;
-            store.Sweeper.Commands.Close(_ticket);
+            store.Sweeper?.Commands.Close(ticket);
         }
 
         onDisposed();

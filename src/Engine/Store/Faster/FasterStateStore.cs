@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using System.Runtime.Intrinsics.X86;
 using FASTER.core;
@@ -10,9 +11,8 @@ using RaftKv.Engine.Store.Keys;
 namespace RaftKv.Engine.Store.Faster;
 
 /// <summary>
-/// The replicated state of a shard's groups, in one FasterKV. FASTER's hash index serves reads from any thread. The
-/// <see cref="KeyIndex"/> of each space belongs to the shard's thread and serves order, counts, snapshots and compaction. The
-/// design is described in docs/inside/store.md.
+/// The replicated state of a shard's groups, in one FasterKV. The <see cref="KeyIndex"/> of each space has the addresses of its
+/// records, and an <see cref="AddressCache"/> repeats those in memory. The design is described in docs/inside/store.md.
 /// </summary>
 /// <remarks>
 /// All groups share one writing session. A session per group would take 19 KiB, with weaker checks.
@@ -26,7 +26,6 @@ namespace RaftKv.Engine.Store.Faster;
 public sealed class FasterStateStore : IStateStore
 {
     private const string SessionName = "apply";
-    private const long BucketBytes = 64;
 
     /// <summary>A longer buffer for the record that is being written returns to its pool.</summary>
     private const int MaxScratchBytes = 2 << 20;
@@ -54,16 +53,15 @@ public sealed class FasterStateStore : IStateStore
     private readonly HybridLogDevice _device;
     private readonly CheckpointMetadata _metadata = new();
     private readonly FasterKV<SpanByte, SpanByte> _kv;
-    private readonly ClientSession<SpanByte, SpanByte, Empty, ReadResult, Empty, StoreFunctions> _session;
+    private readonly ClientSession<SpanByte, SpanByte, Empty, Empty, Empty, StoreFunctions> _session;
     private readonly WrittenLog _written;
-    private readonly ReaderPool _readers;
+    private readonly StoreFunctions _functions = new();
     private readonly EvictedRecords _evicted;
     private readonly RecordPrefetcher? _prefetcher;
     private readonly LogMemory _memory;
     private readonly LogWindow _window;
-    private readonly SectorAlignedBufferPool? _readBuffers;
-    private readonly long _indexBytes;
-    private readonly HashIndex _hashIndex;
+    private readonly RecordChains _chains;
+    private readonly KeyFiles _keyFiles;
     private readonly SnapshotTickets _tickets = new();
     private readonly StoreCheckpointer _checkpointer;
     private readonly HybridLogCompactor _compactor;
@@ -71,7 +69,9 @@ public sealed class FasterStateStore : IStateStore
     private readonly DiskSpaceMonitor _diskSpace;
     private readonly string _directory;
     private readonly PooledBuffer _scratch = new();
-    private ReadResult _noResult = new();
+
+    // For the ticket of each open snapshot and frozen state: the copied bytes of all indexes at its start, and the bytes of its own.
+    private readonly ConcurrentDictionary<long, (long CopiedBefore, long Bytes)> _frozen = new(concurrencyLevel: 1, capacity: 1);
     private uint _nextIncarnation;
     private long _serial;
     private long _measuredTail;
@@ -90,16 +90,21 @@ public sealed class FasterStateStore : IStateStore
         foreach (var worker in new[] { _writer, _maintenance }.OfType<WorkerThread>())
             worker.OnFailure = e => _device.Fail(e);
         _diskSpace = new DiskSpaceMonitor(files, directory, _reserve, options.LogHeadroomBytes);
-        _indexBytes = StoreRehash.ChooseIndexBytes(options, manifest);
+        _keyFiles = new KeyFiles(files, directory, options, _device);
+        _device.OnDamage = _keyFiles.OnDamage;
+        _chains = new RecordChains(options, manifest);
         using var slot = EpochSlot.Hold();
         _kv = CreateKv();
         _written = new WrittenLog(_kv, options);
         _memory = new LogMemory(_kv, _device, options);
         _window = new LogWindow(_kv.Log, _memory, _written, _device, options, _maintenance);
-        _readBuffers = FasterInternals.Get(FasterInternals.Get(_kv, "hlog"), "bufferPool") as SectorAlignedBufferPool;
         try
         {
-            _session = manifest.Tail > 0 ? Recover(manifest) : _kv.For(new StoreFunctions()).NewSession<StoreFunctions>(SessionName);
+            if (_chains.AreKept)
+                _chains.Begin(_kv);
+            else
+                _chains.End(_kv);
+            _session = manifest.Tail > 0 ? Recover(manifest) : _kv.For(_functions).NewSession<StoreFunctions>(SessionName);
         }
         catch
         {
@@ -114,19 +119,19 @@ public sealed class FasterStateStore : IStateStore
         _serial = manifest.Serial;
         _nextIncarnation = manifest.NextIncarnation;
         _evicted = new EvictedRecords(_device);
-        _readers = new ReaderPool(options.Readers, () => new StoreReader(_kv, _device));
         foreach (var group in manifest.Groups)
         {
             var spaces = group.Spaces.Select(space => AddSpace(
                 new StoreSpace(new Incarnation(space.Incarnation), group.Group, space.Name, _usage) { Removed = new(space.Removed) }));
             _groups.Add(group.Group, new FasterGroupState(this, group.Group, group.Applied, spaces));
         }
-        _hashIndex = new HashIndex(_kv, manifest.Keys);
-        Resident = new ResidentRecords(_kv.Log, _hashIndex, _memory);
-        KeySearch = new KeySearch(_kv.Log, _memory, _hashIndex, _readers, _device);
+
+        if (_chains.AreKept)
+            Sweeper = new HashSweeper(this, new HashIndex(_kv, manifest.Keys));
+        Resident = new ResidentRecords(_kv.Log, _window.Addresses, _memory, _functions);
+        KeySearch = new KeySearch(_kv.Log, _memory, _window.Addresses, _functions, _evicted);
         Copier = new RecordCopier(_kv.Log, _memory, _device, options.SegmentBytes);
-        Sweeper = new HashSweeper(this, _hashIndex, _readers);
-        _prefetcher = Sse.IsSupported ? new RecordPrefetcher(_hashIndex, _memory) : null;
+        _prefetcher = Sse.IsSupported ? new RecordPrefetcher(_window.Addresses, _memory) : null;
         _compactor = new HybridLogCompactor(this, _kv.Log, _window, _tickets, _maintenance);
         _checkpointer = new StoreCheckpointer(
             files, directory, manifest, _kv, _session, _metadata, _device, _written, options.Keys, _reserve, _writer, _maintenance)
@@ -150,7 +155,21 @@ public sealed class FasterStateStore : IStateStore
 
     public long PageLimit { get => _window.Limit; set => _window.Limit = value; }
 
-    public long IndexBytes => _indexBytes + (_kv.OverflowBucketCount * BucketBytes) + (_spaces.Count * StoreSpace.OwnBytes) + _usage.IndexBytes;
+    public long IndexBytes => (_spaces.Count * StoreSpace.OwnBytes) + _usage.IndexBytes
+        + (_chains.AreKept ? _chains.TableBytes + (_kv.OverflowBucketCount * RecordChains.BucketBytes) : 0);
+
+    public long FrozenIndexBytes
+    {
+        get
+        {
+            if (_frozen.IsEmpty)
+                return 0;
+            var (oldest, bytes) = (_usage.CopiedIndexBytes, 0L);
+            foreach (var (_, frozen) in _frozen)
+                (oldest, bytes) = (Math.Min(oldest, frozen.CopiedBefore), bytes + frozen.Bytes);
+            return Math.Min(bytes, _usage.CopiedIndexBytes - oldest);
+        }
+    }
 
     /// <summary>Returns the feature level of the data directory. No version below that level opens the store again. Null for level 0.</summary>
     public Func<int>? DirectoryLevel { get; set; }
@@ -167,7 +186,7 @@ public sealed class FasterStateStore : IStateStore
 
     public bool HasReclaimableSpace =>
         _diskSpace.IsShortOfSpace || _compactor.HasWork || (_diskSpace.IsTight && _diskSpace.UnwrittenBytes >= Options.PageBytes)
-        || _window.ShouldTrim;
+        || _window.ShouldTrim || _window.Addresses.ShouldShrink || CanEndChains;
 
     public string? CompactionDamage => ScanDamage?.Message;
 
@@ -175,7 +194,10 @@ public sealed class FasterStateStore : IStateStore
 
     internal KeySearch KeySearch { get; }
 
-    internal HashSweeper Sweeper { get; }
+    /// <summary>Null without <see cref="RecordChains"/>.</summary>
+    internal HashSweeper? Sweeper { get; private set; }
+
+    private bool CanEndChains => _chains.AreKept && DirectoryLevel?.Invoke() >= RecordChains.EndLevel;
 
     internal RecordCopier Copier { get; }
 
@@ -193,7 +215,7 @@ public sealed class FasterStateStore : IStateStore
 
     /// <summary>Searches for records, written records, and descents of the present spaces' indexes so far.</summary>
     internal (long Reads, long Writes, long Descents) Steps =>
-        (_readers.Reads + Resident.Searches, _serial + Resident.Overwrites,
+        (Resident.Searches, _serial + Resident.Overwrites,
             _spaces.Values.Sum(space => space.Keys.Descents + space.Expiries.Descents));
 
     /// <summary>
@@ -236,6 +258,9 @@ public sealed class FasterStateStore : IStateStore
     /// <summary>Format of the files of an encrypted store's log.</summary>
     public static FileFormat LogFormat => HybridLogSegment.Format;
 
+    /// <summary>Format of the files from which a start reads the keys.</summary>
+    public static FileFormat KeyFileFormat => KeyFile.Format;
+
     /// <summary>
     /// Opens the store in a directory from its newest intact checkpoint. Creates the store if the directory is empty.
     /// </summary>
@@ -244,25 +269,11 @@ public sealed class FasterStateStore : IStateStore
     public static FasterStateStore Open(IFileSystem files, string directory, FasterStoreOptions options)
     {
         options.Validate();
-        var shrinks = false;
-        try
-        {
-            return StoreRecovery.OpenNewest(
-                files, directory, options,
-                create: manifest => new FasterStateStore(files, directory, options, manifest),
-                load: (store, manifest) => store.Load(files, manifest),
-                start: (store, manifest) =>
-                {
-                    store.Start(manifest);
-                    shrinks = store._indexBytes < manifest.IndexBytes;
-                    if (shrinks)
-                        store.Rehash();
-                });
-        }
-        catch (DiskFullException) when (shrinks)
-        {
-            return Open(files, directory, options with { MaxIndexBytes = 0 });
-        }
+        return StoreRecovery.OpenNewest(
+            files, directory, options,
+            create: manifest => new FasterStateStore(files, directory, options, manifest),
+            load: (store, manifest) => store.Load(files, manifest),
+            start: (store, manifest) => store.Start(manifest));
     }
 
     /// <remarks>On a full disk, accepted entries may exceed <see cref="PageLimit"/>, because a waiting entry would block reads for long.</remarks>
@@ -313,8 +324,7 @@ public sealed class FasterStateStore : IStateStore
         ThrowIfFailed();
         if (_checkpointer.IsRunning)
             return false;
-        // FASTER would keep the buffers of its longest reads from disk forever.
-        _readBuffers?.Free();
+        TryEndChains();
         _compactor.TruncateIfCopied();
         var groups = _groups.Values
             .Select(state => new ManifestGroup(
@@ -325,14 +335,17 @@ public sealed class FasterStateStore : IStateStore
                     Removed = space.Removed.KeepFrom(_kv.Log.BeginAddress),
                 })]))
             .ToList();
-        _checkpointer.Begin(groups, _serial, LiveKeys, _indexBytes, _nextIncarnation);
+        _checkpointer.Begin(groups, _serial, LiveKeys, _chains.TableBytes, _nextIncarnation);
         return true;
     }
 
     public CompletedCheckpoint? PollCheckpoint()
     {
         ThrowIfFailed();
-        return _checkpointer.Poll();
+        var completed = _checkpointer.Poll();
+        if (completed is not null)
+            _keyFiles.Follow(_checkpointer.Last);
+        return completed;
     }
 
     public IEnumerable<RereadPart> Reread()
@@ -356,7 +369,7 @@ public sealed class FasterStateStore : IStateStore
         MeasureSpace();
         // Garbage that compaction leaves on a nearly full disk cannot be freed, for example the unused ends of pages.
         var garbage = IsShortOfSpace && !_compactor.IsReclaiming ? 0 : TailAddress - ReclaimedEnd - LiveBytes;
-        return _diskSpace.GetRoom(garbage, _compactor.IsReclaiming);
+        return _diskSpace.GetRoom(garbage + _keyFiles.Bytes, _compactor.IsReclaiming);
     }
 
     public void OnSpareTime() => _compactor.OnSpareTime();
@@ -366,7 +379,9 @@ public sealed class FasterStateStore : IStateStore
         ThrowIfFailed();
         MeasureSpace();
         _window.Trim();
-        return CompactionHolds == 0 && _compactor.StepWithoutEntries();
+        _window.Addresses.Shrink();
+        // Without a checkpoint, the next start would build the hash index again.
+        return (TryEndChains() && _checkpointer.Last.Tail > 0) || (CompactionHolds == 0 && _compactor.StepWithoutEntries());
     }
 
     public void Dispose()
@@ -377,10 +392,13 @@ public sealed class FasterStateStore : IStateStore
         Options.UnwrittenBytesByStore?.TryRemove(_directory, out _);
         _device.StopRetrying();
         _maintenance?.Dispose();
+        _keyFiles.Dispose();
         // Before everything that readers use: other threads may still be reading, and none may read afterwards.
-        _readers.Dispose();
+        KeySearch.Close();
         _evicted.Close();
         Copier.Close();
+        _window.Addresses.Close();
+        _chains.Close();
         using var slot = EpochSlot.Hold();
         _session.Dispose();
         _compactor.Dispose();
@@ -415,6 +433,8 @@ public sealed class FasterStateStore : IStateStore
         var others = Options.UnwrittenBytesByStore?.Sum(store => store.Key == _directory ? 0 : store.Value()) ?? 0;
         _diskSpace.Measure(CountUnwritten(), others, LiveBytes);
         _measuredTail = TailAddress;
+        if (_diskSpace.IsTight && _keyFiles.Bytes > 0)
+            _keyFiles.Follow(_checkpointer.Last);
     }
 
     /// <summary>Measures the free disk space if the log has grown by a step since the last measurement.</summary>
@@ -429,7 +449,7 @@ public sealed class FasterStateStore : IStateStore
     {
         _spaces.Add(space.Incarnation, space);
         _usage.Add(space.Usage);
-        Sweeper.KeepSpace(space);
+        Sweeper?.KeepSpace(space);
     }
 
     /// <summary>True if no read needs the disk. This is the usual case, and two loads determine it.</summary>
@@ -448,24 +468,19 @@ public sealed class FasterStateStore : IStateStore
     /// Writes a record and updates the indexes of its space. An earlier expiry time of the key must be removed
     /// already; <paramref name="hadExpiry"/> tells whether there was one.
     /// </summary>
-    internal void PutRecord(StoreSpace space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value, bool hadExpiry)
+    /// <param name="replaced">Address of the key's record, if the write may take its place.</param>
+    internal void PutRecord(
+        StoreSpace space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value, bool hadExpiry, long replaced = 0)
     {
         ThrowIfFailed();
-        var address = Upsert(space.Incarnation, key, header, value, out var inPlace);
-        if (inPlace && space.Removed.Contains(key, address))
-        {
-            // At this address the new record would count as removed. FASTER appends a record that replaces a tombstone.
-            Delete(space, key);
-            address = Upsert(space.Incarnation, key, header, value, out inPlace);
-        }
-
+        var address = Upsert(space.Incarnation, key, header, value, out var inPlace, replaced);
         // The indexes stay valid: key, address, length and kind are the same, and neither the old nor the new record expires. No
         // record of the space expires now, so the old one did only if hadExpiry is set. The entry of a run also counts its elements.
         if (inPlace && header.ExpireAt == 0 && !hadExpiry && space.Expiries.Count == 0 && header.Kind != ValueKind.Run)
             return;
         var former = space.Set(key, IndexEntry.Of(address, header, value, value.Length));
         if (former == 0)
-            Sweeper.OnKeyAdded();
+            Sweeper?.OnKeyAdded();
         else if (former < address)
             _compactor.Replaced.Add(former);
         if (header.ExpireAt != 0)
@@ -499,18 +514,19 @@ public sealed class FasterStateStore : IStateStore
     internal LogScan Scan(long from, long to) => new(_memory, Options, from, to);
 
     /// <summary>Removes an existing record.</summary>
-    internal unsafe void Delete(StoreSpace space, ReadOnlySpan<byte> key)
+    internal unsafe void Delete(StoreSpace space, ReadOnlySpan<byte> key, long address)
     {
         ThrowIfFailed();
+        _chains.LeadTo(address);
         using var slot = EpochSlot.Hold();
         fixed (byte* record = EncodeRecord(space.Incarnation, key, default, default))
         {
             var stored = SpanByte.FromPointer(record, Incarnation.Size + key.Length);
             var status = _session.Delete(ref stored, default, ++_serial);
-            Invariant.That(!status.IsPending && !status.IsFaulted, $"a delete ended with {status}");
+            Invariant.That(status.Record.Created || status.Record.InPlaceUpdated, $"a delete ended with {status}");
         }
 
-        Resident.Recent.Set(space.Incarnation, key, 0);
+        Resident.OnMoved(space.Incarnation, key, 0);
         _window.OnWritten();
         space.Remove(key);
     }
@@ -518,21 +534,24 @@ public sealed class FasterStateStore : IStateStore
     /// <summary>
     /// Writes a record and returns its address. <paramref name="inPlace"/> is true if it replaced a record of the same length.
     /// </summary>
-    internal unsafe long Upsert(Incarnation space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value, out bool inPlace)
+    internal unsafe long Upsert(
+        Incarnation space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value, out bool inPlace, long replaced = 0)
     {
         Invariant.That(
             StoreSpace.RecordSize(key.Length, value.Length) <= Options.PageBytes - FirstAddress,
             $"a record of {key.Length} and {value.Length} bytes is too long for pages of {Options.PageBytes}");
-        var input = default(Empty);
+        var nothing = default(Empty);
+        _functions.Replaced = replaced;
+        _chains.LeadTo(replaced);
         using var slot = EpochSlot.Hold();
         fixed (byte* record = EncodeRecord(space, key, header, value))
         {
             var storedKey = SpanByte.FromPointer(record, Incarnation.Size + key.Length);
             var storedValue = SpanByte.FromPointer(record + storedKey.Length, RecordHeader.Size + value.Length);
-            var status = _session.Upsert(ref storedKey, ref input, ref storedValue, ref _noResult, out var metadata, default, ++_serial);
+            var status = _session.Upsert(ref storedKey, ref nothing, ref storedValue, ref nothing, out var metadata, default, ++_serial);
             Invariant.That(!status.IsPending && !status.IsFaulted && metadata.Address > 0, $"an upsert ended with {status} at {metadata.Address}");
             inPlace = status.Record.InPlaceUpdated;
-            Resident.Recent.Set(space, key, metadata.Address);
+            Resident.OnMoved(space, key, metadata.Address);
             if (_scratch.Capacity > MaxScratchBytes)
                 _scratch.Dispose();
             _window.OnWritten();
@@ -544,26 +563,14 @@ public sealed class FasterStateStore : IStateStore
     internal bool Read(StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer? value, out RecordHeader header)
     {
         ThrowIfFailed();
-        using var rented = _readers.Rent();
-        return rented.Reader.Read(space, key, value, out header);
-    }
-
-    /// <inheritdoc cref="StoreReader.ReadRemoved"/>
-    internal long ReadRemoved(StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer value, out RecordHeader header)
-    {
-        using var rented = _readers.Rent();
-        return rented.Reader.ReadRemoved(space, key, value, out header);
+        return KeySearch.Read(space, key, value, out header);
     }
 
     /// <summary>True if a read of this key needs no disk at the moment. Any thread.</summary>
-    internal bool IsInMemory(Incarnation space, ReadOnlySpan<byte> key)
+    internal bool IsInMemory(StoreSpace space, ReadOnlySpan<byte> key)
     {
-        // Also true for a closed store. The read itself then reports that the store is closed.
-        if (IsWholeInMemory)
-            return true;
         ThrowIfFailed();
-        using var rented = _readers.Rent();
-        return rented.Reader.IsInMemory(space, key);
+        return KeySearch.IsInMemory(space, key);
     }
 
     /// <summary>Keeps the records that the key indexes name now, for reads on other threads.</summary>
@@ -581,13 +588,7 @@ public sealed class FasterStateStore : IStateStore
     internal RecordHeader ReadAt(long address, PooledBuffer? value)
     {
         ThrowIfFailed();
-        using var rented = _readers.Rent();
-        var start = value?.Length;
-        var header = rented.Reader.ReadAt(address, value);
-        // FASTER would keep a buffer of up to twice this length, which a backup needs for its further copies.
-        if (value?.Length - start > PooledArrays.Threshold)
-            _readBuffers?.Free();
-        return header;
+        return KeySearch.ReadAt(address, value);
     }
 
     /// <summary>Runs a step of compaction between two entries.</summary>
@@ -600,7 +601,7 @@ public sealed class FasterStateStore : IStateStore
                 $"{tail >> 40} TiB were written to the store's log, which has no addresses for more; {Advice.Rejoin}"));
         }
 
-        Sweeper.OnEntryApplied();
+        Sweeper?.OnEntryApplied();
         if (CompactionHolds == 0)
             _compactor.StepAfterEntry();
         else
@@ -616,7 +617,8 @@ public sealed class FasterStateStore : IStateStore
         // From now on, no record below the tail is overwritten in place.
         // This starts a flush but does not wait for it.
         _kv.Log.ShiftReadOnlyAddress(_kv.Log.TailAddress, wait: false);
-        return new FasterSnapshotReader(position, level, this, _tickets.Open(), spaces.Select(space => (space.Name, space.Keys.Freeze())).ToList());
+        var found = spaces.ToList();
+        return new FasterSnapshotReader(position, level, this, OpenTicket(found), found.ConvertAll(space => (space.Name, space.Keys.Freeze())));
     }
 
     /// <summary>Returns the current state of some spaces, which never changes.</summary>
@@ -627,19 +629,30 @@ public sealed class FasterStateStore : IStateStore
         _kv.Log.ShiftReadOnlyAddress(_kv.Log.TailAddress, wait: false);
         var found = spaces.Where(space => space.Keys.Count > 0).ToList();
         var incarnations = found.ToDictionary(space => space.Name, space => space.Incarnation);
-        return new FasterFrozenState(position, this, _tickets.Open(), [.. found.Select(s => new FrozenSpace(s.Name, s.Keys.Count, s.DataBytes))],
+        return new FasterFrozenState(position, this, OpenTicket(found), [.. found.Select(s => new FrozenSpace(s.Name, s.Keys.Count, s.DataBytes))],
             found.ToDictionary(space => space.Name, space => space.Keys.FreezeRoot()),
             found.Where(space => space.Expiries.Count > 0).ToDictionary(space => space.Name, space => space.Expiries.FreezeRoot()),
             name => findSpace(name) is { } present && present.Incarnation == incarnations[name] ? present.Keys : null);
     }
 
     /// <summary>Allows compaction to truncate the log below this snapshot. Any thread.</summary>
-    internal void CloseSnapshot(long ticket) => _tickets.Close(ticket);
+    internal void CloseSnapshot(long ticket)
+    {
+        _frozen.TryRemove(ticket, out _);
+        _tickets.Close(ticket);
+    }
+
+    private long OpenTicket(List<StoreSpace> frozen)
+    {
+        var ticket = _tickets.Open();
+        _frozen[ticket] = (_usage.CopiedIndexBytes, frozen.Sum(space => space.Usage.IndexBytes));
+        return ticket;
+    }
 
     /// <summary>Bytes of the log that are in memory only. Any thread.</summary>
     private long CountUnwritten() => Math.Max(0, _kv.Log.TailAddress - Math.Max(_written.End, _kv.Log.BeginAddress));
 
-    /// <summary>Verifies the log of a checkpoint, and fills the indexes and the pages from it.</summary>
+    /// <summary>Fills the indexes and the pages from a checkpoint.</summary>
     private void Load(IFileSystem files, StoreManifest manifest)
     {
         if (manifest.Tail == 0)
@@ -647,43 +660,57 @@ public sealed class FasterStateStore : IStateStore
         // An earlier version writes no copy, and no redundancy. It may have left that of blocks which it has replaced.
         if (!manifest.HasCopy(files, _directory))
             _device.Verify(StoreRecovery.BlockStart(manifest.Begin), StoreRecovery.BlockStart(manifest.Tail), protects: true);
-        Sweeper.Entries =
-            CheckpointLoader.LoadRecords(_kv, manifest, _device, _memory, _window, _spaces, Options.OpeningBytes - _indexBytes, _maintenance);
+        var entries = CheckpointLoader.LoadRecords(
+            _kv, manifest, _device, _keyFiles, _memory, _window, _spaces, Options.OpeningBytes - _chains.TableBytes, _maintenance);
+        Sweeper?.Entries = entries;
+        if (_keyFiles.Bytes > 0)
+            VerifyRecordsOfGroups();
         foreach (var group in _groups.Values)
             group.UpdateEarliestExpiries();
+    }
+
+    /// <summary>No group starts without these records. Their damage must be found while the node can still replace the store.</summary>
+    private void VerifyRecordsOfGroups()
+    {
+        foreach (var space in _spaces.Values.Where(space => space.Name.Keyspace
+            is not (Keyspace.User or Keyspace.Elements or Keyspace.Changes or Keyspace.ChangedElements or Keyspace.Collections)))
+        {
+            for (var cursor = space.Keys.First(); cursor.IsValid; cursor.Next())
+            {
+                var (address, size) = (cursor.Entry.Address, StoreSpace.RecordSize(cursor.Key.Length, cursor.Entry.ValueLength));
+                if (address < _kv.Log.HeadAddress)
+                    _device.Verify(StoreRecovery.BlockStart(address), StoreRecovery.BlockStart(address + size + HybridLogDevice.BlockSize - 1));
+            }
+        }
     }
 
     /// <summary>Makes a loaded store ready for writes.</summary>
     private void Start(StoreManifest manifest)
     {
+        _keyFiles.CutAt(manifest.Tail);
         StoreRecovery.RestoreLog(_device, manifest);
+        _keyFiles.Follow(manifest);
         _window.Trim();
         if (Options.UnwrittenBytesByStore is { } neighbours)
             neighbours[_directory] = CountUnwritten;
         MeasureSpace();
     }
 
-    /// <summary>See <see cref="StoreRehash"/>.</summary>
-    private void Rehash()
+    /// <summary>True if this call has ended the <see cref="RecordChains"/>.</summary>
+    internal bool TryEndChains()
     {
-        if (LiveBytes > BytesForWrites)
-            throw StoreRehash.NoSpace();
-        _hashIndex.Clear();
-        foreach (var space in _spaces.Values.ToList())
-        {
-            _spaces.Remove(space.Incarnation);
-            space.Incarnation = new Incarnation(_nextIncarnation++);
-            StoreRehash.Copy(this, AddSpace(space));
-        }
-
-        Sweeper.Entries = LiveKeys;
+        if (!CanEndChains)
+            return false;
+        _chains.End(_kv);
+        Sweeper = null;
+        return true;
     }
 
     /// <summary>Lets FASTER continue at the manifest's tail, and verifies the result.</summary>
-    private ClientSession<SpanByte, SpanByte, Empty, ReadResult, Empty, StoreFunctions> Recover(StoreManifest manifest)
+    private ClientSession<SpanByte, SpanByte, Empty, Empty, Empty, StoreFunctions> Recover(StoreManifest manifest)
     {
         CheckpointLoader.RecoverMetadata(_kv, _metadata, manifest);
-        var session = _kv.For(new StoreFunctions()).ResumeSession<StoreFunctions>(SessionName, out var commit);
+        var session = _kv.For(_functions).ResumeSession<StoreFunctions>(SessionName, out var commit);
         if (commit.UntilSerialNo != manifest.Serial || _kv.Log.TailAddress != manifest.Tail)
         {
             session.Dispose();
@@ -703,8 +730,8 @@ public sealed class FasterStateStore : IStateStore
     private FasterKV<SpanByte, SpanByte> CreateKv() =>
         new(new FasterKVSettings<SpanByte, SpanByte>
         {
-            IndexSize = _indexBytes,
-            EqualityComparer = new StoreKeyComparer(),
+            IndexSize = RecordChains.BucketBytes,
+            EqualityComparer = _chains,
             LogDevice = _device,
             PageSize = LogMemory.InitialPageBytes,
             MemorySize = Options.RingBytes / Options.PageBytes * LogMemory.InitialPageBytes,
@@ -712,7 +739,7 @@ public sealed class FasterStateStore : IStateStore
             SegmentSize = Options.SegmentBytes,
             CheckpointManager = _metadata,
             RemoveOutdatedCheckpoints = false,
-            ConcurrencyControlMode = ConcurrencyControlMode.RecordIsolation,
+            ConcurrencyControlMode = ConcurrencyControlMode.None,
         });
 
     /// <summary>Returns the stored key, followed by the stored value. Valid until the next call.</summary>

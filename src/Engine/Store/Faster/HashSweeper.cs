@@ -5,14 +5,14 @@ namespace RaftKv.Engine.Store.Faster;
 /// <summary>
 /// Frees the entries of the hash index that lead to no live key. FASTER reuses such an entry only when the log's begin has passed its record,
 /// which can take millions of short records beside long values. A pass marks the entry of each key in the key indexes, and then removes the
-/// older entries without a mark. It reads no record. New keys pay for its steps. Used by the shard's thread.
+/// older entries without a mark. It reads no record. New keys pay for its steps. Used by the shard's thread, while
+/// the store keeps its <see cref="RecordChains"/>.
 /// </summary>
 /// <remarks>
 /// Invariant: the memory of the hash index follows the most keys that were live at once, not the keys ever written (HashSweeperTests).
 /// Invariant: no entry is removed while a command can restore a key that the marking has missed (HashSweeperTests).
-/// Invariant: an overflow bucket is reused only after all reads that may have entered it (HashSweeperTests).
 /// </remarks>
-internal sealed class HashSweeper(FasterStateStore store, HashIndex index, ReaderPool readers)
+internal sealed class HashSweeper(FasterStateStore store, HashIndex index)
 {
     private const int KeysPerStep = 16;
 
@@ -33,7 +33,6 @@ internal sealed class HashSweeper(FasterStateStore store, HashIndex index, Reade
     private bool _isRemoving;
     private long _nextBucket;
     private long _nextCheck;
-    private uint _busyReaders;
 
     /// <summary>Upper bound for the entries that remain after the running pass.</summary>
     public long Entries { get; set; }
@@ -84,8 +83,6 @@ internal sealed class HashSweeper(FasterStateStore store, HashIndex index, Reade
             MarkNext();
         else if (Entries >= _nextCheck)
             BeginIfDue();
-        if (_busyReaders != 0 && (_busyReaders = readers.FindBusy(_busyReaders)) == 0)
-            index.ReuseUnlinkedBuckets();
     }
 
     private void BeginIfDue()
@@ -149,7 +146,6 @@ internal sealed class HashSweeper(FasterStateStore store, HashIndex index, Reade
     {
         for (var work = WorkPerStep; work > 0 && _nextBucket < index.Buckets;)
             work -= index.RemoveUnmarked(_nextBucket++, _marks!, _tailAtStart);
-        _busyReaders = uint.MaxValue;
         if (_nextBucket < index.Buckets)
             return;
         (_marks, _isRemoving) = (null, false);

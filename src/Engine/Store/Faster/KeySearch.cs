@@ -1,158 +1,153 @@
 using System.Runtime.CompilerServices;
-using System.Runtime.InteropServices;
 using FASTER.core;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store.HybridLog;
+using RaftKv.Engine.Store.Keys;
 
 namespace RaftKv.Engine.Store.Faster;
 
 /// <summary>
-/// Reads a record by its key, from the store's memory or, if it is short, from the system's page cache. It follows the key's chain from the hash
-/// index, so it needs no session of FASTER, no key index and no other thread. <see cref="LogScan"/> describes the layout of a record. Thread-safe.
+/// Reads records without a lock, while the shard's thread writes. The <see cref="AddressCache"/> has most records in the pages, and the key
+/// index has all. Thread-safe.
 /// </summary>
 /// <remarks>
-/// Invariant: a search never waits for the disk, and gives no answer if a block is not cached, damaged or freed (KeySearchTests).
-/// Invariant: a key that compaction moves during the search is not reported as absent (KeySearchTests).
+/// Invariant: <see cref="TryRead"/> never waits for the disk, and gives no answer if a block is not cached, damaged or freed (KeySearchTests).
+/// Invariant: a key that compaction moves during the search is not reported as absent (InterposedReadTests).
 /// Invariant: a search never returns a part of an overwrite (DirectScanTests).
+/// Invariant: no thread reads after <see cref="Close"/> has returned (ClosingStoreTests).
 /// </remarks>
-internal sealed class KeySearch(LogAccessor<SpanByte, SpanByte> log, LogMemory memory, HashIndex index, ReaderPool readers, HybridLogDevice device)
+internal sealed class KeySearch(
+    LogAccessor<SpanByte, SpanByte> log, LogMemory memory, AddressCache cache, StoreFunctions writes, EvictedRecords evicted)
 {
-    private const int Word = 8, KeyOffset = Word + sizeof(int), BlockSize = HybridLogDevice.BlockSize;
+    private const int MaxAttempts = 4;
 
-    /// <summary>Limits of the work, which no tenant is charged for. The shard's thread serves other reads.</summary>
-    private const int MaxKeyBytes = 1024, MaxBlocks = 4, MaxChainedRecords = 4;
+    /// <summary>The shard's thread serves further readers, because FASTER's epoch has only 128 places for all threads of the process.</summary>
+    private const int MaxReaders = 32;
 
     /// <summary>Bytes of a record that the processor fetches together, before the record's length is known.</summary>
     private const int PrefetchedBytes = 320;
 
+    private readonly RunningReads _reads = new();
+
+    private enum Outcome
+    {
+        Copied,
+        Absent,
+        NotInPages,
+        Disturbed,
+    }
+
     /// <inheritdoc cref="IGroupState.TryReadAtOnce"/>
-    [SkipLocalsInit]
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public bool TryRead(StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
     {
         (found, header) = (false, default);
-        if (key.Length > MaxKeyBytes)
-            return false;
-        Span<byte> storedKey = stackalloc byte[Incarnation.Size + key.Length];
-        space.Incarnation.Write(storedKey);
-        key.CopyTo(storedKey[Incarnation.Size..]);
+        for (var wait = default(SpinWait); wait.Count < MaxAttempts && _reads.Count < MaxReaders; wait.SpinOnce())
+        {
+            var outcome = Search(space, key, value, out header, out var entry);
+            if (outcome == Outcome.Disturbed)
+                continue;
+            found = outcome == Outcome.Copied || (outcome == Outcome.NotInPages && evicted.TryReadShort(entry, key.Length, value, out header));
+            return found || outcome == Outcome.Absent;
+        }
 
-        // The reader keeps the hash index and the files open.
-        using var rented = readers.Rent();
-        var begin = log.BeginAddress;
-        Volatile.ReadBarrier();
-        var address = index.Find(HashOf(storedKey));
-        if ((address >= log.HeadAddress && !TrySearchMemory(space, storedKey, ref address, value, out found, out header))
-            || (address >= begin && !TrySearchFiles(space, storedKey, address, begin, value, out found, out header)))
-            return false;
-        Volatile.ReadBarrier();
-        return found || log.BeginAddress == begin;
+        return false;
     }
 
-    /// <summary>Sets the address to 0 if the memory has the answer, and otherwise to the rest of the chain. False if a write interferes.</summary>
-    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
-    private bool TrySearchMemory(
-        StoreSpace space, ReadOnlySpan<byte> storedKey, ref long address, PooledBuffer value, out bool found, out RecordHeader header)
+    /// <summary>Reads a record, and appends its value unless <paramref name="value"/> is null. Can wait for a write and for the disk.</summary>
+    public bool Read(StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer? value, out RecordHeader header)
     {
-        (found, header) = (false, default);
+        for (var freed = 0L; ;)
+        {
+            var outcome = Search(space, key, value, out header, out var entry);
+            if (outcome == Outcome.Disturbed)
+                outcome = SearchUntilUndisturbed(space, key, value, out header, out entry);
+            // Only the index of a dropped space goes on naming a freed record.
+            if (outcome != Outcome.NotInPages || entry.Address == freed)
+                return outcome == Outcome.Copied;
+            try
+            {
+                return evicted.TryRead(entry.Address, canWait: true, value, out header);
+            }
+            catch (UnreadableRecordException) when (entry.Address < log.BeginAddress)
+            {
+                freed = entry.Address;
+            }
+        }
+    }
+
+    /// <summary>True if a read of this key needs no disk at the moment, and meets no write.</summary>
+    public bool IsInMemory(StoreSpace space, ReadOnlySpan<byte> key) => Search(space, key, null, out _, out _) <= Outcome.Absent;
+
+    /// <summary>Reads a record that is neither overwritten nor freed meanwhile.</summary>
+    public RecordHeader ReadAt(long address, PooledBuffer? value)
+    {
+        using var read = _reads.Enter();
+        ObjectDisposedException.ThrowIf(!read.IsAdmitted, typeof(IStateStore));
+        using (memory.Protect())
+        {
+            if (address >= log.HeadAddress)
+                return Copy(memory.StoredValueAt(address), value);
+        }
+
+        evicted.TryRead(address, canWait: true, value, out var header);
+        return header;
+    }
+
+    /// <summary>Waits for the current reads of the pages.</summary>
+    public void Close() => _reads.Close();
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static RecordHeader Copy(ReadOnlySpan<byte> stored, PooledBuffer? value)
+    {
+        value?.Write(stored[RecordHeader.Size..]);
+        return RecordHeader.Read(stored);
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    private Outcome Search(StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer? value, out RecordHeader header, out IndexEntry entry)
+    {
+        entry = default;
+        using var read = _reads.Enter();
+        ObjectDisposedException.ThrowIf(!read.IsAdmitted, typeof(IStateStore));
+        var outcome = CopyFromPages(cache.Find(AddressCache.HashOf(space.Incarnation, key)), space, key, value, out header, isListed: false);
+        return outcome != Outcome.NotInPages ? outcome
+            : !space.Keys.TryGetBesideWrites(key, out entry) ? Outcome.Disturbed
+            : entry.Address == 0 ? Outcome.Absent
+            : CopyFromPages(entry.Address, space, key, value, out header, isListed: true);
+    }
+
+    private Outcome SearchUntilUndisturbed(
+        StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer? value, out RecordHeader header, out IndexEntry entry)
+    {
+        using var repeated = writes.RepeatedReads.Enter();
+        for (var wait = default(SpinWait); ; wait.SpinOnce())
+        {
+            if (Search(space, key, value, out header, out entry) is var outcome and not Outcome.Disturbed)
+                return outcome;
+        }
+    }
+
+    /// <param name="isListed">True if the address comes from the key index, and so needs no check.</param>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    private Outcome CopyFromPages(long address, StoreSpace space, ReadOnlySpan<byte> key, PooledBuffer? value, out RecordHeader header, bool isListed)
+    {
+        header = default;
+        if (address < log.HeadAddress)
+            return Outcome.NotInPages;
         ProcessorCache.PrefetchStart(memory.At(address, PrefetchedBytes));
         using var epoch = memory.Protect();
-        for (var first = Math.Max(log.HeadAddress, log.BeginAddress); address >= first;)
-        {
-            // The record's own lengths never change, and limit the view.
-            var record = memory.At(address, int.MaxValue);
-            var info = MemoryMarshal.Read<RecordInfo>(record);
-            if (info.Invalid)
-                return false;
-            if (!record.Slice(KeyOffset, KeyLengthOf(record)).SequenceEqual(storedKey))
-            {
-                address = info.PreviousAddress;
-                continue;
-            }
-
-            var isRemoved = info.Tombstone || space.Removed.Contains(storedKey[Incarnation.Size..], address);
-            address = 0;
-            if (isRemoved)
-                return true;
-            var stored = record[ValueOffsetOf(record)..LengthOf(record)];
-            var (changes, length) = (space.Keys.Changes.Ended, value.Length);
-            value.Write(stored[RecordHeader.Size..]);
-            var copied = RecordHeader.Read(stored);
-            found = stored.Length > StoreFunctions.MaxInPlace || space.Keys.Changes.IsUnchangedSince(changes);
-            if (found)
-                header = copied;
-            else
-                value.SetLength(length);
-            return found;
-        }
-
-        return true;
-    }
-
-    [SkipLocalsInit]
-    private bool TrySearchFiles(
-        StoreSpace space, ReadOnlySpan<byte> storedKey, long address, long begin, PooledBuffer value, out bool found, out RecordHeader header)
-    {
-        (found, header) = (false, default);
-        var key = storedKey[Incarnation.Size..];
-        Span<byte> blocks = stackalloc byte[MaxBlocks * BlockSize];
-        for (var chained = 0; address >= begin; chained++)
-        {
-            if (chained == MaxChainedRecords || address >= log.HeadAddress || !TryLoad(address, blocks, out var record))
-                return false;
-            var info = MemoryMarshal.Read<RecordInfo>(record);
-            if (info.Invalid || !record.Slice(KeyOffset, KeyLengthOf(record)).SequenceEqual(storedKey))
-            {
-                address = info.PreviousAddress;
-                continue;
-            }
-
-            if (info.Tombstone || space.Removed.Contains(key, address))
-                break;
-            var stored = record[ValueOffsetOf(record)..];
-            value.Write(stored[RecordHeader.Size..]);
-            (found, header) = (true, RecordHeader.Read(stored));
-            return true;
-        }
-
-        return true;
-    }
-
-    private static unsafe long HashOf(ReadOnlySpan<byte> storedKey)
-    {
-        fixed (byte* bytes = storedKey)
-            return Utility.HashBytes(bytes, storedKey.Length);
-    }
-
-    [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static int KeyLengthOf(ReadOnlySpan<byte> record) => MemoryMarshal.Read<int>(record[Word..]);
-
-    [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static int ValueOffsetOf(ReadOnlySpan<byte> record) => ((KeyOffset + KeyLengthOf(record) + Word - 1) & -Word) + sizeof(int);
-
-    /// <summary>Returns the length of a record, or a lower bound above the length of its start if that is too short to tell.</summary>
-    [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static int LengthOf(ReadOnlySpan<byte> start)
-    {
-        if (start.Length < KeyOffset)
-            return KeyOffset;
-        var offset = ValueOffsetOf(start);
-        return start.Length < offset ? offset : offset + MemoryMarshal.Read<int>(start[(offset - sizeof(int))..]);
-    }
-
-    private bool TryLoad(long address, Span<byte> blocks, out ReadOnlySpan<byte> record)
-    {
-        record = default;
-        var offset = (int)(address % BlockSize);
-        for (var loaded = 0; record.Length < LengthOf(record); record = blocks[offset..loaded])
-        {
-            var end = (offset + LengthOf(record) + BlockSize - 1) & -BlockSize;
-            if (end > blocks.Length || !device.TryReadCached(address - offset + loaded, blocks[loaded..end]))
-                return false;
-            loaded = end;
-        }
-
-        record = record[..LengthOf(record)];
-        return true;
+        if (address < log.HeadAddress || !(isListed || (memory.HasKey(address, space.Incarnation, key) && !space.Removed.Contains(key, address))))
+            return Outcome.NotInPages;
+        var stored = memory.StoredValueAt(address);
+        var isMutable = stored.Length <= StoreFunctions.MaxInPlace && address >= log.SafeReadOnlyAddress;
+        Volatile.ReadBarrier();
+        var (overwrites, length) = (isMutable ? writes.Overwrites.Ended : 0, value?.Length ?? 0);
+        header = Copy(stored, value);
+        if (!isMutable || writes.Overwrites.IsUnchangedSince(overwrites))
+            return Outcome.Copied;
+        value?.SetLength(length);
+        header = default;
+        return Outcome.Disturbed;
     }
 }

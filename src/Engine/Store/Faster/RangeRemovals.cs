@@ -8,10 +8,7 @@ namespace RaftKv.Engine.Store.Faster;
 /// <remarks>Invariant: an undo also restores the records of keys that the entry has written again (RangeRemovalTests).</remarks>
 internal sealed class RangeRemovals(FasterStateStore store)
 {
-    // Removed records in memory, which a later write of the entry may have destroyed, by address.
-    private readonly Dictionary<long, (RecordHeader Header, byte[] Value)> _overwritten = [];
-
-    // Keys that the entry has added to a space after a removal. FASTER's hash index no longer leads to their removed records.
+    // Keys that the entry has added to a space after a removal. A start would take their new records for the valid ones.
     private readonly Dictionary<StoreSpace, KeyIndex> _written = [];
 
     /// <inheritdoc cref="IGroupState.RemoveRange"/>
@@ -21,6 +18,7 @@ internal sealed class RangeRemovals(FasterStateStore store)
         Invariant.That(space.Expiries.Count == 0 && first >= 0 && count > 0 && first + count <= space.Keys.Count,
             $"{count} records from position {first} of {space.Name} cannot be removed as a range");
         var range = new RemovedRange(BoundBefore(space.Keys, first), BoundBefore(space.Keys, first + count), store.TailAddress);
+        using var change = ChangeCount.Begin(ref space.Keys.Changes);
         var leaves = space.RemoveRange(first, count);
         var forgetRange = space.Removed.Add(range, space.Keys);
         _written.TryAdd(space, new KeyIndex());
@@ -35,12 +33,8 @@ internal sealed class RangeRemovals(FasterStateStore store)
     /// <summary>Call it before the entry writes a record.</summary>
     public void OnWriting(StoreSpace space, ReadOnlySpan<byte> key)
     {
-        if (!_written.TryGetValue(space, out var written) || space.Keys.TryGet(key, out _))
-            return;
-        written.Set(key, default, out _);
-        using var value = new PooledBuffer();
-        if (store.IsInMemory(space.Incarnation, key) && store.ReadRemoved(space, key, value, out var header) is var address and not 0)
-            _overwritten[address] = (header, value.Span.ToArray());
+        if (_written.TryGetValue(space, out var written) && !space.Keys.TryGet(key, out _))
+            written.Set(key, default, out _);
     }
 
     /// <summary>Returns a short key that separates the keys before a position from the others. Whole keys would make manifests long.</summary>
@@ -59,8 +53,7 @@ internal sealed class RangeRemovals(FasterStateStore store)
     private void WriteAgain(StoreSpace space, ReadOnlySpan<byte> key, long address)
     {
         using var value = new PooledBuffer();
-        var header = _overwritten.TryGetValue(address, out var copy) ? copy.Header : store.ReadAt(address, value);
-        value.Write(copy.Value);
+        var header = store.ReadAt(address, value);
         store.PutRecord(space, key, header, value.Span, hadExpiry: false);
     }
 
@@ -73,7 +66,8 @@ internal sealed class RangeRemovals(FasterStateStore store)
             var entry = leaf.EntryAt(i);
             var key = leaf.KeyAt(i, ref buffer);
             space.Set(key, entry);
-            store.Sweeper.OnKeyRestored(space, key);
+            store.Resident.OnMoved(space.Incarnation, key, entry.Address);
+            store.Sweeper?.OnKeyRestored(space, key);
             if (written.TryGet(key, out _))
                 WriteAgain(space, key, entry.Address);
         }

@@ -1,5 +1,3 @@
-using System.Buffers.Binary;
-using System.Numerics;
 using System.Runtime.CompilerServices;
 using RaftKv.Engine.Store.HybridLog;
 
@@ -17,31 +15,20 @@ internal sealed class RecentKeys
     private readonly Place[] _places = [.. Enumerable.Repeat(new Place { Length = -1 }, Places)];
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    public bool TryGet(Incarnation space, ReadOnlySpan<byte> key, out long address)
+    public bool TryGet(uint hash, Incarnation space, ReadOnlySpan<byte> key, out long address)
     {
-        ref var place = ref PlaceOf(space, key);
+        ref var place = ref _places[hash % Places];
         address = place.Address;
         return place.Space == space && place.Length == key.Length && key.SequenceEqual(place.Key[..key.Length]);
     }
 
-    public void Set(Incarnation space, ReadOnlySpan<byte> key, long address)
+    public void Set(uint hash, Incarnation space, ReadOnlySpan<byte> key, long address)
     {
         if (key.Length > MaxKeyBytes)
             return;
-        ref var place = ref PlaceOf(space, key);
+        ref var place = ref _places[hash % Places];
         (place.Space, place.Length, place.Address) = (space, key.Length, address);
         key.CopyTo(place.Key);
-    }
-
-    [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private ref Place PlaceOf(Incarnation space, ReadOnlySpan<byte> key)
-    {
-        var hash = space.Number;
-        for (key = key[..Math.Min(key.Length, MaxKeyBytes)]; key.Length >= sizeof(ulong); key = key[sizeof(ulong)..])
-            hash = BitOperations.Crc32C(hash, BinaryPrimitives.ReadUInt64LittleEndian(key));
-        foreach (var last in key)
-            hash = BitOperations.Crc32C(hash, last);
-        return ref _places[hash % Places];
     }
 
     private struct Place

@@ -1,37 +1,36 @@
 using FASTER.core;
 using RaftKv.Engine.Store.HybridLog;
+using RaftKv.Engine.Store.Keys;
 
 namespace RaftKv.Engine.Store.Faster;
 
 /// <summary>
 /// Finds, reads and overwrites the records in the memory of FASTER's log, without a session. For the shard's thread only. No other thread
-/// changes records or the hash index, or moves the log's head, so this one needs no epoch, and no lock to read. <see cref="LogScan"/>
-/// describes the bytes of a record.
+/// changes records, or moves the log's head, so this one needs no epoch.
 /// </summary>
 /// <remarks>
-/// Invariant: a search finds the same record as a read by FASTER (StoreEquivalenceProperties).
+/// Invariant: a search finds the record that the key index names (StoreEquivalenceProperties).
 /// Invariant: a reader on another thread never sees a part of an overwritten record (ResidentRecordsTests).
 /// Invariant: an overwrite changes no record of a snapshot or a checkpoint (ResidentRecordsTests).
 /// </remarks>
-internal sealed unsafe class ResidentRecords(LogAccessor<SpanByte, SpanByte> log, HashIndex index, LogMemory memory)
+internal sealed class ResidentRecords(LogAccessor<SpanByte, SpanByte> log, AddressCache cache, LogMemory memory, StoreFunctions writes)
 {
-    private const int Word = 8, KeyOffset = Word + sizeof(int);
+    private readonly RecentKeys _recent = new();
 
-    public RecentKeys Recent { get; } = new();
-
-    /// <summary>Number of searches in the hash index.</summary>
+    /// <summary>Number of searches in the address cache.</summary>
     public long Searches { get; private set; }
 
     /// <summary>Number of overwritten records.</summary>
     public long Overwrites { get; private set; }
 
-    /// <summary>Finds the address of a key's record; 0 if there is none. False if the search would have to continue on disk.</summary>
+    /// <summary>Finds the address of a key's record; 0 if there is none. False if the record has left the pages.</summary>
     public bool TryFind(StoreSpace space, ReadOnlySpan<byte> key, out long address)
     {
-        if (!Recent.TryGet(space.Incarnation, key, out address))
+        var hash = AddressCache.HashOf(space.Incarnation, key);
+        if (!_recent.TryGet(hash, space.Incarnation, key, out address))
         {
-            address = Search(space.Incarnation, key);
-            Recent.Set(space.Incarnation, key, address);
+            address = Search(hash, space, key);
+            _recent.Set(hash, space.Incarnation, key, address);
         }
 
         var isLogged = address >= log.BeginAddress;
@@ -43,7 +42,7 @@ internal sealed unsafe class ResidentRecords(LogAccessor<SpanByte, SpanByte> log
     }
 
     /// <summary>Returns the record that <see cref="TryFind"/> has just found.</summary>
-    public PeekedRecord At(long address) => address == 0 ? default : new PeekedRecord(StoredValueOf(memory.PointerTo(address)));
+    public PeekedRecord At(long address) => address == 0 ? default : new PeekedRecord(memory.StoredValueAt(address));
 
     /// <summary>
     /// Overwrites a mutable record if length, kind and expiry stay the same. No checkpoint may be running: it can
@@ -51,44 +50,35 @@ internal sealed unsafe class ResidentRecords(LogAccessor<SpanByte, SpanByte> log
     /// </summary>
     public bool TryOverwrite(long address, in RecordHeader header, ReadOnlySpan<byte> value)
     {
-        if (address < log.ReadOnlyAddress)
+        if (address < log.ReadOnlyAddress || writes.RepeatedReads.Count > 0)
             return false;
-        var record = memory.PointerTo(address);
-        var stored = StoredValueOf(record);
-        ref var info = ref *(RecordInfo*)record;
+        var stored = memory.StoredValueAt(address);
         if (stored.Length != RecordHeader.Size + value.Length || stored.Length > StoreFunctions.MaxInPlace
-            || ListedKey.Of(RecordHeader.Read(stored)) != ListedKey.Of(header) || !info.TryLockExclusive())
+            || ListedKey.Of(RecordHeader.Read(stored)) != ListedKey.Of(header))
             return false;
+        using var change = ChangeCount.Begin(ref writes.Overwrites);
         header.Write(stored);
         value.CopyTo(stored[RecordHeader.Size..]);
-        // The lock is released with an ordinary store, which Arm may show to a reader before the bytes.
-        Volatile.WriteBarrier();
-        info.UnlockExclusive();
         Overwrites++;
         return true;
     }
 
-    private static Span<byte> StoredValueOf(byte* record)
+    /// <summary>Call it whenever a key gets another record; with 0 after a tombstone.</summary>
+    public void OnMoved(Incarnation space, ReadOnlySpan<byte> key, long address)
     {
-        var value = record + ((KeyOffset + *(int*)(record + Word) + Word - 1) & -Word);
-        return new Span<byte>(value + sizeof(int), *(int*)value);
+        var hash = AddressCache.HashOf(space, key);
+        _recent.Set(hash, space, key, address);
+        cache.Set(hash, address);
     }
 
-    /// <summary>Returns the address of a key's record, 0 for a tombstone, or else the address at which the key's chain leaves the memory.</summary>
-    private long Search(Incarnation space, ReadOnlySpan<byte> key)
+    private long Search(uint hash, StoreSpace space, ReadOnlySpan<byte> key)
     {
         Searches++;
-        var address = index.Find(index.HashOf(space, key));
-        for (var first = Math.Max(log.HeadAddress, log.BeginAddress); address >= first;)
-        {
-            var record = memory.PointerTo(address);
-            var info = *(RecordInfo*)record;
-            var stored = new ReadOnlySpan<byte>(record + KeyOffset, *(int*)(record + Word));
-            if (!info.Invalid && Incarnation.Read(stored) == space && stored[Incarnation.Size..].SequenceEqual(key))
-                return info.Tombstone ? 0 : address;
-            address = info.PreviousAddress;
-        }
-
-        return address;
+        var address = cache.Find(hash);
+        if (address >= log.HeadAddress && memory.HasKey(address, space.Incarnation, key))
+            return address;
+        if (space.Keys.TryGet(key, out var entry) && entry.Address >= log.HeadAddress)
+            cache.Set(hash, entry.Address);
+        return entry.Address;
     }
 }

@@ -22,7 +22,7 @@ internal readonly ref struct EpochSlot(bool isOutermost)
     public static EpochSlot Hold() => new(TryAcquire());
 
     /// <summary>Takes a slot. False if the thread has one, or needs none.</summary>
-    public static bool TryAcquire()
+    private static bool TryAcquire()
     {
         if (X86Base.IsSupported || s_isHeld)
             return false;
@@ -31,20 +31,12 @@ internal readonly ref struct EpochSlot(bool isOutermost)
         return true;
     }
 
-    /// <summary>Frees the slot, for example before a wait: the table is small. False if the thread had none.</summary>
-    public static bool TryRelease()
+    public void Dispose()
     {
-        if (X86Base.IsSupported || !s_isHeld)
-            return false;
+        if (!isOutermost)
+            return;
         s_isHeld = false;
         Volatile.WriteBarrier();
         Holder.Suspend();
-        return true;
-    }
-
-    public void Dispose()
-    {
-        if (isOutermost)
-            TryRelease();
     }
 }

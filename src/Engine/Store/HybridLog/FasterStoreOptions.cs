@@ -14,6 +14,7 @@ public sealed record FasterStoreOptions
         PageLimit = 16 << 20,
         IndexBytes = 1 << 20,
         MaxIndexBytes = 0,
+        UsesKeyFiles = false,
     };
 
     /// <summary>
@@ -50,18 +51,17 @@ public sealed record FasterStoreOptions
     public long SegmentBytes { get; init => field = PowerOfTwo(value, HybridLogDevice.BlockSize, 1L << 40); } = 256L << 20;
 
     /// <summary>
-    /// Minimum memory of the hash index: a power of two. The index grows to about 16 bytes for each key when the store is opened,
-    /// never while it runs. With a few times more keys, reads become slower. Defaults to 16 MiB, for about a million keys.
+    /// Minimum memory of the hash index, which a store has only below feature level 6: a power of two. It grows to about 16 bytes for each key
+    /// when the store is opened. With a few times more keys, writes become slower. Defaults to 16 MiB, for about a million keys.
     /// </summary>
     public long IndexBytes { get; init => field = PowerOfTwo(value, 512, 1L << 30); } = 16L << 20;
 
-    /// <summary>Memory up to which the hash index grows; 0 keeps its size. Beyond twice as much it can shrink. At most 1 GiB.</summary>
+    /// <summary>Memory up to which the hash index grows; 0 keeps its size. At most 1 GiB.</summary>
     public long MaxIndexBytes { get; init => field = Math.Min(value, 1L << 30); } = 1L << 30;
 
     /// <summary>
-    /// Number of threads that can read at the same time, 1 to 32. Others wait. A third of them can wait for records
-    /// on disk and another third for records of snapshots, so readers remain for records in memory. Defaults to four
-    /// times the number of processors, at least 12: network disks need several reads at once to be fast.
+    /// Three times <see cref="IStateStore.MaxDiskReaders"/>, 1 to 32. Defaults to four times the number of processors, at least 12: network
+    /// disks need several reads at once to be fast.
     /// </summary>
     public int Readers { get; init => field = Allowed.Between(value, 1, 32); } = Math.Clamp(Ambient.ProcessorCount * 4, 12, 32);
 
@@ -97,6 +97,9 @@ public sealed record FasterStoreOptions
     /// <summary>False to add no parities. Existing ones still restore blocks. Defaults to true.</summary>
     public bool WritesParities { get; init; } = true;
 
+    /// <summary>False to write no key files, and to verify every block of the log at the start. Defaults to true.</summary>
+    public bool UsesKeyFiles { get; init; } = true;
+
     /// <summary>True to run all I/O on the caller's thread, for deterministic tests.</summary>
     public bool IsSynchronous { get; init; }
 
@@ -109,7 +112,7 @@ public sealed record FasterStoreOptions
     /// <summary>Gets a description of the damage when an earlier checkpoint takes the place of a damaged one.</summary>
     public Action<string>? OnCheckpointSkipped { get; init; }
 
-    /// <summary>Disk space that parities never take. With less, the disk would soon be tight (<see cref="DiskSpaceMonitor"/>).</summary>
+    /// <summary>Disk space that parities and key files leave. With less, the disk would soon be tight (<see cref="DiskSpaceMonitor"/>).</summary>
     internal long KeptFreeBytes => WritesParities ? 3 * (LogHeadroomBytes + ReserveBytes) : long.MaxValue;
 
     /// <summary>Unit in which the log takes and returns memory, and is compacted: by default 2 MiB, a huge page of the system.</summary>

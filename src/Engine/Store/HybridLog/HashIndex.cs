@@ -25,14 +25,10 @@ internal sealed unsafe class HashIndex
     private readonly FasterKV<SpanByte, SpanByte> _kv;
     private byte[] _key = new byte[256];
 
-    // The first overflow bucket of each unlinked chain.
-    private List<long> _unlinked = [];
-
     public HashIndex(FasterKV<SpanByte, SpanByte> kv, long keys)
     {
         _kv = kv;
-        var table = ((Array)FasterInternals.Get(kv, "state")!).GetValue(0);
-        _buckets = (long*)Pointer.Unbox(FasterInternals.Get(table, "tableAligned")!);
+        _buckets = TableOf(kv);
         _bucketMask = kv.IndexSize - 1;
         // This many keys touch all memory of the table anyway.
         if (keys > kv.IndexSize / 16)
@@ -52,6 +48,9 @@ internal sealed unsafe class HashIndex
     /// <summary>Number of allocated overflow buckets. It includes free ones, because FASTER keeps their memory.</summary>
     public long OverflowBuckets => _kv.OverflowBucketCount;
 
+    public static long* TableOf(FasterKV<SpanByte, SpanByte> kv) =>
+        (long*)Pointer.Unbox(FasterInternals.Get(((Array)FasterInternals.Get(kv, "state")!).GetValue(0), "tableAligned")!);
+
     /// <summary>Returns FASTER's hash of a key.</summary>
     public long HashOf(Incarnation space, ReadOnlySpan<byte> key)
     {
@@ -65,7 +64,6 @@ internal sealed unsafe class HashIndex
     }
 
     /// <summary>Returns the address of the newest record with the bucket and the tag of a hash; 0 if there is none.</summary>
-    /// <remarks>Another thread may call it while it holds a reader of the store, which delays the reuse of overflow buckets.</remarks>
     public long Find(long hash)
     {
         var tag = hash >>> HashTagShift;
@@ -73,7 +71,7 @@ internal sealed unsafe class HashIndex
         {
             for (var i = 0; i < Entries; i++)
             {
-                var entry = Volatile.Read(ref bucket[i]);
+                var entry = bucket[i];
                 if (entry >> EntryTagShift == tag && entry != 0)
                     return entry & AddressMask;
             }
@@ -115,7 +113,6 @@ internal sealed unsafe class HashIndex
     {
         for (var bucket = 0L; bucket < Buckets; bucket++)
             RemoveUnmarked(bucket, [], long.MaxValue);
-        ReuseUnlinkedBuckets();
     }
 
     /// <summary>Returns a cleared bit for each present entry: a byte for each bucket, and then one for each overflow bucket.</summary>
@@ -140,8 +137,8 @@ internal sealed unsafe class HashIndex
     }
 
     /// <summary>
-    /// Removes the unmarked entries below an address from a bucket and its overflow buckets, and unlinks the empty ones at the end. No entry
-    /// moves, so other threads can go on reading. Returns the number of visited buckets.
+    /// Removes the unmarked entries below an address from a bucket and its overflow buckets, and frees the empty ones at the end.
+    /// Returns the number of visited buckets.
     /// </summary>
     public int RemoveUnmarked(long number, byte[] marks, long below)
     {
@@ -155,35 +152,24 @@ internal sealed unsafe class HashIndex
                 if ((marked & (1 << i)) != 0 || (bucket[i] & AddressMask) >= below)
                     lastUsed = bucket;
                 else
-                    Volatile.Write(ref bucket[i], 0);
+                    bucket[i] = 0;
             }
         }
 
-        // The other bits of this word are FASTER's latch.
-        if ((lastUsed[Entries] & AddressMask) != 0)
-            _unlinked.Add(Interlocked.And(ref lastUsed[Entries], ~AddressMask) & AddressMask);
-        return visited;
-    }
-
-    /// <summary>Lets any bucket take the unlinked overflow buckets. No thread may be reading them any more.</summary>
-    public void ReuseUnlinkedBuckets()
-    {
-        foreach (var first in _unlinked)
+        for (long overflow = lastUsed[Entries], next; overflow != 0; overflow = next)
         {
-            for (long overflow = first, next; overflow != 0; overflow = next)
-            {
-                next = ((long*)_locateOverflow(overflow))[Entries] & AddressMask;
-                Overflow.Free(overflow);
-            }
+            next = ((long*)_locateOverflow(overflow))[Entries];
+            Overflow.Free(overflow);
         }
 
-        _unlinked = [];
+        lastUsed[Entries] = 0;
+        return visited;
     }
 
     /// <summary>Returns the overflow bucket of a bucket, or null, and its place in the marks.</summary>
     private long* NextOf(long* bucket, out long number)
     {
-        var overflow = Volatile.Read(ref bucket[Entries]) & AddressMask;
+        var overflow = bucket[Entries] & AddressMask;
         number = Buckets + overflow;
         return overflow == 0 ? null : (long*)_locateOverflow(overflow);
     }

@@ -183,8 +183,8 @@ internal sealed unsafe class HybridLogBlocks
     }
 
     /// <summary>
-    /// Writes whole blocks. Copies each block before computing its checksum, because readers change lock bits in
-    /// FASTER's pages meanwhile.
+    /// Writes whole blocks. Copies each block before computing its checksum, because the shard's thread
+    /// goes on writing in the last one.
     /// </summary>
     public void Write(IntPtr source, long address, long bytes)
     {
@@ -210,7 +210,7 @@ internal sealed unsafe class HybridLogBlocks
                 _segments.Release(segment);
             }
             done += (long)blocks * BlockSize;
-            _segments.OnWritten(segment, address + done);
+            _segments.OnWritten(segment);
         }
     }
 
@@ -239,17 +239,7 @@ internal sealed unsafe class HybridLogBlocks
             _segments.Release(segment);
         }
 
-        _segments.OnWritten(segment, address + BlockSize);
-    }
-
-    /// <summary>Reads whole blocks for FASTER. A page may reach past the end of the log; that part is zero.</summary>
-    public void ReadForFaster(long address, Span<byte> destination)
-    {
-        var end = _segments.WrittenEnd;
-        var blocks = (int)((Math.Min(end, address + destination.Length + BlockSize - 1) - address) / BlockSize);
-        var written = Math.Min(Math.Max(0, blocks) * BlockSize, destination.Length);
-        Read(address, destination[..written]);
-        destination[written..].Clear();
+        _segments.OnWritten(segment);
     }
 
     /// <param name="parities">Receives the parities of the row; null for none.</param>

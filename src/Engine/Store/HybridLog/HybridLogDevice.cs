@@ -24,7 +24,7 @@ namespace RaftKv.Engine.Store.HybridLog;
 /// reports failed operations as done and keeps the error, and every later call of the store throws it.
 /// </remarks>
 [SuppressMessage("Design", "CA1031", Justification = "exceptions must not pass through FASTER; every later call throws the stored error")]
-internal sealed unsafe class HybridLogDevice : StorageDeviceBase
+internal sealed class HybridLogDevice : StorageDeviceBase
 {
     public const int BlockSize = HybridLogBlocks.BlockSize;
 
@@ -36,20 +36,6 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
 
     /// <summary>Pause between two parts, so that the write-ahead log gets the disk.</summary>
     private static readonly TimeSpan PartPause = TimeSpan.FromMilliseconds(4);
-
-    /// <summary>
-    /// Set while this thread reports a record to FASTER. If FASTER then asks for the previous record of the same
-    /// bucket, that read is stored here.
-    /// </summary>
-    [ThreadStatic]
-    private static bool s_isReporting;
-
-    [ThreadStatic]
-    private static RecordRead? s_next;
-
-    /// <summary>Damage that record reads of this thread have met, until <see cref="TakeDamage"/>.</summary>
-    [ThreadStatic]
-    private static StoreDamagedException? s_damage;
 
     private readonly HybridLogSegments _segments;
     private readonly HybridLogBlocks _blocks;
@@ -143,15 +129,13 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
     /// <summary>The epoch of the FASTER instance that uses this device.</summary>
     public LightEpoch Epoch => epoch;
 
-    /// <summary>
-    /// Returns the damage that reads of records by this thread have met since the last call; null if there was none. FASTER finds no record
-    /// behind a damaged block.
-    /// </summary>
-    public static StoreDamagedException? TakeDamage()
+    /// <summary>Receives a range of the log with a block that cannot be restored. Called by the thread that has read it.</summary>
+    public Action<long, long>? OnDamage { get; set; }
+
+    public void ReportDamage(long from, long to)
     {
-        var damage = s_damage;
-        s_damage = null;
-        return damage;
+        if (from >= ReclaimedEnd)
+            OnDamage?.Invoke(from, to);
     }
 
     /// <inheritdoc cref="HybridLogBlocks.Verify(long, long, bool)"/>
@@ -197,6 +181,8 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
             catch (StoreDamagedException damage) when (failures++ > 0)
             {
                 isRestored = _blocks.CanRestore(from, to);
+                if (!isRestored)
+                    ReportDamage(from, to);
                 return damage.Message;
             }
             catch (StoreDamagedException)
@@ -270,8 +256,24 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
     /// <exception cref="OutOfMemoryException">The heap has no room for a buffer. The read can be repeated.</exception>
     public bool TryReadForScan(long address, Span<byte> into)
     {
-        fixed (byte* destination = into)
-            return TryRead(address, (IntPtr)destination, (uint)into.Length, ref _scanDamage, isScan: true);
+        const int TransferBytes = HybridLogBlocks.BlocksPerTransfer * BlockSize;
+        try
+        {
+            for (var done = 0; done < into.Length; done += TransferBytes)
+                _blocks.Read(address + done, into.Slice(done, Math.Min(into.Length - done, TransferBytes)));
+            return true;
+        }
+        catch (StoreDamagedException damage)
+        {
+            Volatile.Write(ref _scanDamage, damage);
+            ReportDamage(address, address + into.Length);
+        }
+        catch (Exception exception) when (exception is not OutOfMemoryException)
+        {
+            Fail(exception);
+        }
+
+        return false;
     }
 
     public override void WriteAsync(
@@ -288,84 +290,8 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
     }
 
     public override void ReadAsync(
-        int segmentId, ulong sourceAddress, IntPtr destinationAddress, uint readLength, DeviceIOCompletionCallback callback, object context)
-    {
-        var address = segmentId * _segmentBytes + (long)sourceAddress;
-        var read = new RecordRead(address, destinationAddress, readLength, callback, context);
-        if (s_isReporting)
-            s_next = read;
-        else
-            Read(read);
-    }
-
-    /// <summary>
-    /// Reads records for a session. The thread leaves FASTER's epoch meanwhile: FASTER has marked the read as pending and checks
-    /// everything again afterwards.
-    /// Keys in the same bucket form a list of records. The list can be long, so it is read in a loop and not by recursion.
-    /// </summary>
-    private void Read(RecordRead first)
-    {
-        var isInEpoch = epoch?.ThisInstanceProtected() is true;
-        if (isInEpoch)
-            epoch!.Suspend();
-        var hadSlot = EpochSlot.TryRelease();
-        try
-        {
-            for (RecordRead? next = first; next is { } read; next = s_next)
-            {
-                var isRead = TryRead(read.Address, read.Destination, read.Length, ref s_damage);
-                (s_isReporting, s_next) = (true, null);
-                read.Callback(isRead ? 0u : 1u, read.Length, read.Context);
-            }
-        }
-        finally
-        {
-            (s_isReporting, s_next) = (false, null);
-            if (hadSlot)
-                EpochSlot.TryAcquire();
-            if (isInEpoch)
-                epoch!.Resume();
-            // Other threads must see this one in the epoch before it reads pages again.
-            Interlocked.MemoryBarrier();
-        }
-    }
-
-    /// <summary>Reads whole blocks. Returns zeros and false on failure.</summary>
-    private bool TryRead(long address, IntPtr destinationAddress, uint length, ref StoreDamagedException? damage, bool isScan = false)
-    {
-        var destination = new Span<byte>((void*)destinationAddress, (int)length);
-        try
-        {
-            Invariant.That(address % BlockSize == 0, $"read of the log at {address} is not aligned");
-            for (var done = 0; done < destination.Length;)
-            {
-                var take = Math.Min(destination.Length - done, HybridLogBlocks.BlocksPerTransfer * BlockSize);
-                _blocks.ReadForFaster(address + done, destination.Slice(done, take));
-                done += take;
-            }
-
-            return true;
-        }
-        catch (StoreDamagedException) when (address + BlockSize <= ReclaimedEnd)
-        {
-            // Compaction has moved the record and freed its space meanwhile. The reader finds no record, sees that
-            // the log's begin has moved, and tries again.
-            destination.Clear();
-            return true;
-        }
-        catch (StoreDamagedException exception)
-        {
-            Volatile.Write(ref damage, exception);
-            destination.Clear();
-            return false;
-        }
-        catch (Exception exception) when (!isScan || exception is not OutOfMemoryException)
-        {
-            Fail(exception);
-            destination.Clear();
-            return false;
-        }
-    }
+        int segmentId, ulong sourceAddress, IntPtr destinationAddress, uint readLength, DeviceIOCompletionCallback callback, object context) =>
+        throw new InvariantViolationException("FASTER asked for a read, but the store reads its log itself");
 
     public override void RemoveSegmentAsync(int segment, AsyncCallback callback, IAsyncResult result) => callback(result);
 
@@ -456,6 +382,4 @@ internal sealed unsafe class HybridLogDevice : StorageDeviceBase
             }
         }
     }
-
-    private readonly record struct RecordRead(long Address, IntPtr Destination, uint Length, DeviceIOCompletionCallback Callback, object Context);
 }

@@ -20,7 +20,6 @@ internal sealed class HybridLogSegments : IDisposable
     private readonly long _segmentBytes;
     private readonly KeyRing? _keys;
     private volatile ImmutableSortedDictionary<int, HybridLogSegment> _segments = ImmutableSortedDictionary<int, HybridLogSegment>.Empty;
-    private long _end;
     private long _reclaimedEnd;
     private bool _hasUnsyncedNames;
 
@@ -55,9 +54,6 @@ internal sealed class HybridLogSegments : IDisposable
     /// the lock is held while files are created and deleted, on a disk that may hang.
     /// </summary>
     public long ReclaimedEnd => Volatile.Read(ref _reclaimedEnd);
-
-    /// <summary>The log below this address is written.</summary>
-    public long WrittenEnd => Volatile.Read(ref _end);
 
     /// <summary>
     /// Returns a segment, which must be released with <see cref="Release"/>. Null if it does not exist and
@@ -95,14 +91,11 @@ internal sealed class HybridLogSegments : IDisposable
         }
     }
 
-    /// <summary>Notes that a segment was written up to an address.</summary>
-    public void OnWritten(HybridLogSegment segment, long end)
+    /// <summary>Notes that a segment was written.</summary>
+    public void OnWritten(HybridLogSegment segment)
     {
         lock (_gate)
-        {
             segment.IsDirty = true;
-            Volatile.Write(ref _end, Math.Max(_end, end));
-        }
     }
 
     /// <summary>
@@ -131,7 +124,6 @@ internal sealed class HybridLogSegments : IDisposable
                 last.File.SetLength(HybridLogBlocks.OffsetOf(end % _segmentBytes, IsEncrypted));
                 last.IsDirty = true;
             }
-            Volatile.Write(ref _end, end);
         }
     }
 

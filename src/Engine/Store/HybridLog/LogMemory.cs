@@ -1,4 +1,5 @@
 using System.Numerics;
+using System.Runtime.CompilerServices;
 using FASTER.core;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
@@ -20,7 +21,10 @@ internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte,
     /// </summary>
     public const int InitialPageBytes = HybridLogDevice.BlockSize;
 
+    private const int Word = 8, KeyOffset = Word + sizeof(int);
+
     private readonly VirtualMemory _ring;
+    private readonly FasterKV<SpanByte, SpanByte> _kv;
     private readonly LogAccessor<SpanByte, SpanByte> _log;
     private readonly HybridLogDevice _device;
     private readonly long _ringBytes;
@@ -30,14 +34,13 @@ internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte,
     /// <summary>Replaces the pages of a FasterKV that has not been used yet.</summary>
     public LogMemory(FasterKV<SpanByte, SpanByte> kv, HybridLogDevice device, FasterStoreOptions options)
     {
+        _kv = kv;
         _log = kv.Log;
         _device = device;
         _ringBytes = options.RingBytes;
         _pageBytes = options.PageBytes;
         _stepBytes = options.StepBytes;
-        // Under a limit of address space, the runtime reserves much of it for the heap, and threads need the rest.
-        var fitsHeap = _ringBytes <= Math.Min(Array.MaxLength, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 2);
-        _ring = new VirtualMemory(_ringBytes, isOnHeap: fitsHeap && ProcessLimits.MaxAddressSpace is not null);
+        _ring = new VirtualMemory(_ringBytes, IsOnHeap(options));
         var allocator = FasterInternals.Get(kv, "hlog")!;
         var pageBytes = (int)options.PageBytes;
         FasterInternals.Set(allocator, "PageSize", pageBytes);
@@ -54,13 +57,36 @@ internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte,
         _log.SubscribeEvictions(this);
     }
 
+    /// <summary>Under a limit of address space, the runtime reserves much of it for the heap, and threads need the rest.</summary>
+    public static bool IsOnHeap(FasterStoreOptions options) =>
+        options.RingBytes <= Math.Min(Array.MaxLength, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 2)
+        && ProcessLimits.MaxAddressSpace is not null;
+
+    /// <summary>True if a record in the pages has a key.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public bool HasKey(long address, Incarnation space, ReadOnlySpan<byte> key)
+    {
+        var record = PointerTo(address);
+        var stored = new ReadOnlySpan<byte>(record + KeyOffset, *(int*)(record + Word));
+        return Incarnation.Read(stored).Number == space.Number && stored[Incarnation.Size..].SequenceEqual(key);
+    }
+
+    /// <summary>Returns the header and the value of a record in the pages.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public Span<byte> StoredValueAt(long address)
+    {
+        var record = PointerTo(address);
+        var value = record + ((KeyOffset + *(int*)(record + Word) + Word - 1) & -Word);
+        return new Span<byte>(value + sizeof(int), *(int*)value);
+    }
+
     /// <summary>Returns the memory of a part of one page.</summary>
     public Span<byte> At(long address, int length) => new(PointerTo(address), length);
 
     public byte* PointerTo(long address) => (byte*)_ring.AddressOf(address & (_ringBytes - 1));
 
     /// <summary>Keeps the memory from the head on, as read within the scope, until the scope ends. The thread must not wait meanwhile.</summary>
-    public Protection Protect() => new(_device);
+    public Protection Protect() => new(_device, _kv);
 
     /// <summary>
     /// Copies an immutable part of one page, from the memory or the disk. The address is the start of a block. False if the disk has failed
@@ -110,10 +136,12 @@ internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte,
     /// <summary>Holds FASTER's epoch, with the barriers that FASTER lacks.</summary>
     public readonly ref struct Protection
     {
+        private const int Phases = 5;
+
         private readonly EpochSlot _slot;
         private readonly HybridLogDevice _device;
 
-        public Protection(HybridLogDevice device)
+        public Protection(HybridLogDevice device, FasterKV<SpanByte, SpanByte> kv)
         {
             _slot = EpochSlot.Hold();
             _device = device;
@@ -128,6 +156,10 @@ internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte,
             }
 
             MemoryOrder.FullBarrier();
+            // A checkpoint leaves a phase when all threads in the epoch agree. Without this, it would wait for a moment without readers.
+            var state = kv.SystemState;
+            for (var phase = 0; state.Phase != Phase.REST && phase < Phases; phase++)
+                device.Epoch.Mark(phase, state.Version);
         }
 
         public void Dispose()

@@ -14,11 +14,14 @@ internal sealed class LogUsage(long pageBytes)
     /// <summary>Bytes of all live records.</summary>
     public long LiveBytes { get; private set; }
 
-    /// <summary>Approximate memory that the indexes take for the keys of the live records.</summary>
+    /// <summary>Memory that the indexes take for the keys of the live records.</summary>
     public long IndexBytes { get; set; }
 
     /// <summary>Estimate of the unused ends of pages behind long live records. No compaction frees them.</summary>
     public long PaddingBytes { get; private set; }
+
+    /// <summary>Memory of all nodes of the indexes that were ever copied because they were frozen.</summary>
+    public long CopiedIndexBytes { get; set; }
 
     public long PageBytes => pageBytes;
 

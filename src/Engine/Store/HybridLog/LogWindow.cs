@@ -41,8 +41,12 @@ internal sealed class LogWindow
         _populate = memory.PopulateNextStep;
         _stepBytes = options.StepBytes;
         _boundaries = new long[(options.RingBytes / _stepBytes) + 1];
+        Addresses = new AddressCache(options, () => log.HeadAddress);
         Limit = options.PageLimit;
     }
+
+    /// <summary>Finds the records in memory, and shares their limit.</summary>
+    public AddressCache Addresses { get; }
 
     /// <summary>Bytes of the log that may stay in memory.</summary>
     public long Limit
@@ -53,29 +57,37 @@ internal sealed class LogWindow
             var limit = Math.Clamp(value, MinSteps * _stepBytes, _options.RingBytes);
             Volatile.Write(ref _limit, limit);
             _device.MaxThrottledBytes = WriteLimit / 4;
+            Addresses.FitInto(limit);
         }
     }
 
     /// <summary>The part of <see cref="Limit"/> that may be unwritten. A larger cache needs no more disk space, and no longer checkpoint.</summary>
     public long WriteLimit => Math.Min(Limit, _options.MemoryBytes);
 
+    public bool IsAtLargestWriteLimit => Limit >= _options.MemoryBytes;
+
     /// <summary>Highest address to which the head may move at once. Returning gigabytes to the system would hold up the shard's thread.</summary>
     public long FarthestHead => _log.HeadAddress + _options.MemoryBytes;
 
-    /// <summary>Memory of the steps from the head's to the tail's.</summary>
+    /// <summary>Memory of the steps from the head's to the tail's, and of <see cref="Addresses"/>.</summary>
     public long Bytes
     {
         get
         {
             var head = _log.HeadAddress & -_stepBytes;
-            return ((_log.TailAddress + _stepBytes - 1) & -_stepBytes) - head;
+            return ((_log.TailAddress + _stepBytes - 1) & -_stepBytes) - head + AddressBytes;
         }
     }
 
     /// <summary>True if the memory exceeds the limit, and <see cref="Trim"/> can change that now or after the running writes.</summary>
     public bool ShouldTrim =>
-        BoundaryBehindTail(Limit) > _log.HeadAddress && !_device.IsDiskFull
+        BoundaryBehindTail(LimitOfRecords) > _log.HeadAddress && !_device.IsDiskFull
         && (BoundaryBehindTail(WriteLimit / 2) > _written.End || FindHead() > _log.HeadAddress);
+
+    private long AddressBytes => Addresses.Bytes & -_stepBytes;
+
+    /// <summary>After a limit was lowered, the cache of addresses exceeds its share for a moment.</summary>
+    private long LimitOfRecords => Math.Max(Limit - AddressBytes, Limit / 4 * 3);
 
     /// <summary>Called after each write.</summary>
     public void OnWritten()
@@ -117,7 +129,7 @@ internal sealed class LogWindow
     private long FindHead()
     {
         var written = _written.End & -HybridLogDevice.BlockSize;
-        var address = Math.Min(Math.Min(written, FarthestHead), _nextStep - Limit);
+        var address = Math.Min(Math.Min(written, FarthestHead), _nextStep - LimitOfRecords);
         while (BoundaryOf(address) > written)
             address -= _stepBytes;
         return BoundaryOf(address);

@@ -14,7 +14,7 @@ namespace RaftKv.Engine.Store.HybridLog;
 internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name, LogUsage log)
 {
     /// <summary>Memory of a space without its keys. A node can have thousands with one key each.</summary>
-    public const long OwnBytes = 1200;
+    public const long OwnBytes = 1248;
 
     // A buffer for each space would keep the length of its longest key, which no budget counts.
     [ThreadStatic]
@@ -23,8 +23,8 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     // By kind, which has 4 bits.
     private readonly long[] _counts = new long[16];
 
-    /// <summary>Prefix of the keys in FASTER. It can change only while the store opens.</summary>
-    public Incarnation Incarnation { get; set; } = incarnation;
+    /// <summary>Prefix of the keys in FASTER.</summary>
+    public Incarnation Incarnation { get; } = incarnation;
 
     /// <summary>Partition and keyspace.</summary>
     public Space Name { get; set; } = name;
@@ -48,14 +48,6 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     public static long RecordSize(int keyLength, int valueLength) =>
         8 + ((4 + Incarnation.Size + keyLength + 7) & ~7) + ((4 + RecordHeader.Size + valueLength + 7) & ~7);
 
-    /// <summary>
-    /// Returns the memory that the budget counts for a key in the indexes: the average of a key without a common prefix, and 16 bytes
-    /// beside it, in leaves that are two thirds full. A key that expires is in both indexes, with its time.
-    /// </summary>
-    public static long IndexSize(int keyLength, bool hasExpiry) => hasExpiry
-        ? (3 * (16 + ExpiryPrefix + keyLength)) + (2 * SeparatorShare(keyLength))
-        : (3 * (16 + keyLength) / 2) + SeparatorShare(keyLength);
-
     /// <summary>Returns the number of keys with a kind of value.</summary>
     public long CountOfKind(ValueKind kind) => _counts[(int)kind];
 
@@ -63,7 +55,6 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     public void CountLoaded(int keyLength, in IndexEntry entry)
     {
         Usage.Add(entry.Address, RecordSize(keyLength, entry.ValueLength));
-        Usage.IndexBytes += IndexSize(keyLength, entry.HasExpiry);
         DataBytes += (long)keyLength + entry.ValueLength;
         _counts[(int)entry.Kind]++;
     }
@@ -73,15 +64,22 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     {
         Keys.Load(root);
         log.Add(Usage);
+        MeasureIndexes();
+    }
+
+    public void LoadExpiries(IndexNode root)
+    {
+        Expiries.Load(root);
+        MeasureIndexes();
     }
 
     /// <summary>Adds a key or replaces its entry. Returns its former address; 0 for a new key.</summary>
     public long Set(ReadOnlySpan<byte> key, IndexEntry entry)
     {
         UpdateUsage(key.Length, entry, 1);
-        if (!Keys.Set(key, entry, out var old))
-            return 0;
-        UpdateUsage(key.Length, old, -1);
+        if (Keys.Set(key, entry, out var old))
+            UpdateUsage(key.Length, old, -1);
+        MeasureIndexes();
         return old.Address;
     }
 
@@ -89,6 +87,7 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     {
         if (Keys.Remove(key, out var old))
             UpdateUsage(key.Length, old, -1);
+        MeasureIndexes();
     }
 
     /// <inheritdoc cref="KeyIndex.RemoveRange(long, long)"/>
@@ -101,18 +100,23 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
                 UpdateUsage(leaf.KeyLengthAt(i), leaf.EntryAt(i), -1);
         }
 
+        MeasureIndexes();
         return leaves;
     }
 
     /// <summary>Adds the expiry time of a record.</summary>
-    public void AddExpiry(long expireAt, ReadOnlySpan<byte> key, int valueLength, ValueKind kind) =>
+    public void AddExpiry(long expireAt, ReadOnlySpan<byte> key, int valueLength, ValueKind kind)
+    {
         Expiries.Set(ExpiryKey(expireAt, key), new IndexEntry(0, valueLength, ExpireAt: 0, kind), out _);
+        MeasureIndexes();
+    }
 
     /// <summary>Removes the expiry time of a record.</summary>
     public void RemoveExpiry(long expireAt, ReadOnlySpan<byte> key)
     {
         var removed = Expiries.Remove(ExpiryKey(expireAt, key), out _);
         Invariant.That(removed, $"group {group}: expiry {expireAt} of a key is not in the index");
+        MeasureIndexes();
     }
 
     /// <summary>
@@ -142,20 +146,20 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     /// <summary>Reads an expiry time that <see cref="WriteExpiry"/> wrote.</summary>
     public static long ReadExpiry(ReadOnlySpan<byte> from) => (long)(BinaryPrimitives.ReadUInt64BigEndian(from) ^ SignBit);
 
-    /// <summary>
-    /// Returns a key's share of the separator above its leaf, which repeats the common prefix of two keys. Half a leaf has 2 KiB. A longer key
-    /// has a separator of its own, but leaves less of its leaf free.
-    /// </summary>
-    private static int SeparatorShare(int keyLength) => keyLength < 2048 ? (keyLength * keyLength) >> 11 : 1024 + (keyLength / 2);
+    private void MeasureIndexes()
+    {
+        var growth = Keys.Bytes + Expiries.Bytes - Usage.IndexBytes;
+        Usage.IndexBytes += growth;
+        log.IndexBytes += growth;
+        log.CopiedIndexBytes += Keys.CopiedBytes + Expiries.CopiedBytes;
+        Keys.CopiedBytes = Expiries.CopiedBytes = 0;
+    }
 
     private void UpdateUsage(int keyLength, in IndexEntry entry, int times)
     {
         var size = times * RecordSize(keyLength, entry.ValueLength);
         Usage.Add(entry.Address, size);
         log.Add(entry.Address, size);
-        var indexBytes = times * IndexSize(keyLength, entry.HasExpiry);
-        Usage.IndexBytes += indexBytes;
-        log.IndexBytes += indexBytes;
         DataBytes += times * ((long)keyLength + entry.ValueLength);
         _counts[(int)entry.Kind] += times;
     }

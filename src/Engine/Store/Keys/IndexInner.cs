@@ -18,7 +18,10 @@ internal sealed class IndexInner : IndexNode
     public const int MaxChildren = 64;
 
     /// <summary>Memory of a node with its five arrays.</summary>
-    private const int ObjectBytes = 2_800;
+    public const int ObjectBytes = 2_800;
+
+    /// <summary>Memory of a separator beside its bytes, with the average padding.</summary>
+    private const int ArrayBytes = 28;
 
     private readonly ulong[] _heads = new ulong[MaxChildren];
 
@@ -26,6 +29,7 @@ internal sealed class IndexInner : IndexNode
     private readonly long[] _counts = new long[MaxChildren + 1];
     private readonly long[] _elements = new long[MaxChildren + 1];
     private int _common;
+    private long _bytes;
 
     /// <summary>Creates a root above two nodes.</summary>
     public IndexInner(int generation, IndexNode left, byte[] separator, IndexNode right)
@@ -66,7 +70,7 @@ internal sealed class IndexInner : IndexNode
     /// <summary>Separator i is greater than all keys of child i and not greater than any key of child i + 1.</summary>
     public byte[]?[] Separators { get; } = new byte[]?[MaxChildren];
 
-    public override long FrozenBytes => field != 0 ? field : field = ObjectBytes + Children.Take(Count).Sum(child => child!.FrozenBytes);
+    public override long Bytes => _bytes;
 
     public override bool IsSparse => Count < MaxChildren / 4;
 
@@ -119,6 +123,9 @@ internal sealed class IndexInner : IndexNode
         Keys += keys;
         Surplus += surplus;
     }
+
+    /// <summary>Counts memory that a child has gained or lost.</summary>
+    public void AddBytes(long bytes) => _bytes += bytes;
 
     /// <summary>Inserts a child that was split off from its left neighbour. The number of keys does not change.</summary>
     public void Insert(int index, byte[] separator, IndexNode child)
@@ -217,11 +224,12 @@ internal sealed class IndexInner : IndexNode
         _common = Count < 2 ? 0 : Separators[0].AsSpan().CommonPrefixLength(Separators[Count - 2]);
         for (var i = 0; i < Count - 1; i++)
             _heads[i] = HeadOf(Separators[i].AsSpan(_common));
-        (Keys, Surplus) = (0, 0);
+        (Keys, Surplus, _bytes) = (0, 0, ObjectBytes);
         for (var i = 0; i < Count; i++)
         {
             (_counts[i], _elements[i]) = (0, 0);
             AddKeys(i, Children[i]!.Keys, Children[i]!.Surplus);
+            _bytes += Children[i]!.Bytes + (i == 0 ? 0 : ArrayBytes + Separators[i - 1]!.Length);
         }
     }
 }

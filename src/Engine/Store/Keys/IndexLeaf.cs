@@ -15,7 +15,7 @@ namespace RaftKv.Engine.Store.Keys;
 /// <remarks>
 /// Invariant: prefix, slots and cells do not overlap (KeyIndexProperties).
 /// Invariant: an array above <see cref="MaxSlab"/> has one key and no free bytes, so each offset fits its slot (KeyIndexProperties).
-/// Invariant: removals leave an array about as full as the memory budget assumes (IndexMemoryTests).
+/// Invariant: removals leave an array about two thirds full (IndexMemoryTests).
 /// </remarks>
 internal sealed class IndexLeaf(int generation) : IndexNode(generation)
 {
@@ -26,14 +26,14 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     /// <summary>A fuller leaf is split instead of compacted, because it would be compacted again after a few changes.</summary>
     private const int MaxCompacted = MaxSlab * 15 / 16;
 
-    /// <summary>Keys of this size get no room in advance. The memory budget assumes that leaves are two thirds full.</summary>
+    /// <summary>Keys of this size get no room in advance.</summary>
     private const int LongKeyBytes = 512;
 
     private const int MaxPrefix = 64, HeadBytes = 6, WithTail = 7, Slot = sizeof(ulong), OffsetBits = 13;
     private const ulong OffsetMask = (1 << OffsetBits) - 1;
 
     /// <summary>Memory of a leaf without the content of its array.</summary>
-    private const int ObjectBytes = 104;
+    public const int ObjectBytes = 104;
 
     // The source while a leaf is rebuilt in its own array. A new array would leave garbage in the oldest generation, which is rarely collected.
     [ThreadStatic]
@@ -65,7 +65,7 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         set => throw new InvariantViolationException("a leaf counts its keys itself");
     }
 
-    public override long FrozenBytes => ObjectBytes + _slab.Length;
+    public override long Bytes => ObjectBytes + _slab.Length;
 
     public override bool IsSparse => UsedBytes < MaxMerged / 2;
 
@@ -198,6 +198,13 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     public bool TryAppend(ReadOnlySpan<byte> key, in IndexEntry entry) =>
         TryInsert(Count, key, entry, UsedBytes < _slab.Length * 3 / 4 ? MaxCompacted : Math.Min(_slab.Length, MaxCompacted));
 
+    /// <summary>Gives up the room that <see cref="TryAppend"/> has left, if it is much.</summary>
+    public void Trim()
+    {
+        if (UsedBytes < _slab.Length / 16 * 15)
+            Rebuild(_prefix, UsedBytes);
+    }
+
     /// <summary>Removes the key in a slot. Its cell is reclaimed later.</summary>
     public void RemoveAt(int position)
     {
@@ -233,7 +240,7 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         Remove(keep, Count);
         var prefix = PrefixOf(0, Count);
         var size = SizeFor(Pad(prefix) + BytesOf(0, Count, prefix), Count);
-        var shouldShrink = size <= _slab.Length / 2 || (size < _slab.Length && UsedBytes >= Count * LongKeyBytes);
+        var shouldShrink = size <= _slab.Length / 2 || (size < _slab.Length && (!isInOrder || UsedBytes >= Count * LongKeyBytes));
         if (Count > 0 && (shouldShrink || prefix > _prefix))
             Rebuild(prefix, shouldShrink ? size : Math.Max(size, _slab.Length));
         return right;
@@ -289,7 +296,7 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     {
         var roomy = Math.Max(FirstSlab, need + (need / 16));
         return need >= count * LongKeyBytes ? need
-            : roomy <= 1024 ? (int)BitOperations.RoundUpToPowerOf2((uint)roomy) : Math.Min(MaxSlab, (roomy + 1023) & -1024);
+            : roomy <= 1024 ? (int)BitOperations.RoundUpToPowerOf2((uint)roomy) : Math.Min(MaxSlab, (roomy + 511) & -512);
     }
 
     /// <summary>Like <see cref="SizeFor"/>, for a leaf that is losing keys.</summary>
@@ -298,13 +305,10 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     /// <summary>True if the first of many keys was removed, as in a queue. Such a leaf is soon merged, and needs no smaller array.</summary>
     private bool IsDraining(int position) => position == 0 && Count > 16;
 
-    /// <summary>
-    /// Shortens an array that is larger than the memory budget assumes, which counts the prefix with each key. A short array stays, so that a
-    /// few keys that come and go allocate nothing.
-    /// </summary>
+    /// <summary>A short array stays, so that a few keys that come and go allocate nothing.</summary>
     private void ShrinkIfRoomy()
     {
-        if (_slab.Length > MaxSlab / 4 && UsedBytes + ((Count - 1) * _prefix) < _slab.Length * 2 / 3)
+        if (_slab.Length > MaxSlab / 4 && UsedBytes < _slab.Length * 2 / 3)
             Rebuild(_prefix, SnugSize(UsedBytes, Count));
     }
 

@@ -32,8 +32,8 @@ internal abstract class IndexNode(int generation)
     /// <summary>Number of elements. A record that is no run counts as one.</summary>
     public long Elements => Keys + Surplus;
 
-    /// <summary>Approximate memory of the node and those below it. Only for frozen nodes, on the thread that uses the tree.</summary>
-    public abstract long FrozenBytes { get; }
+    /// <summary>Memory of the node and those below it.</summary>
+    public abstract long Bytes { get; }
 
     /// <summary>True if the node is small enough to try a merge.</summary>
     public abstract bool IsSparse { get; }

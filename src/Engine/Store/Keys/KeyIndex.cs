@@ -16,9 +16,18 @@ namespace RaftKv.Engine.Store.Keys;
 /// </remarks>
 internal sealed class KeyIndex
 {
+    /// <summary>Enough for <see cref="IndexInner.MaxChildren"/>.</summary>
+    private const int ChildBits = 6, ChildMask = (1 << ChildBits) - 1;
+
     private IndexNode _root = new IndexLeaf(0);
     private int _generation;
     private ChangeCount _changes;
+
+    // Stays above 0 if a change has failed, for example in a full heap. Keys can then be missing.
+    private int _unfinished;
+
+    // The children on the way to the last key, from the lowest bits on. After a change it can lead to any leaf.
+    private ulong _path;
 
     // The leaf of the last search for an element, and the position of its first element. Null after a change.
     private IndexLeaf? _recentLeaf;
@@ -29,13 +38,46 @@ internal sealed class KeyIndex
 
     public long Count => _root.Keys;
 
+    /// <summary>Memory beyond that of an empty index.</summary>
+    public long Bytes => Count == 0 ? 0 : _root.Bytes - IndexLeaf.ObjectBytes;
+
+    /// <summary>Memory of the nodes that changes have left to snapshots, since the last reset.</summary>
+    public long CopiedBytes { get; set; }
+
     /// <summary>Number of searches that began at the root.</summary>
     public long Descents { get; private set; }
 
     /// <summary>Counts the changes of the tree and of the records that it names, for readers on other threads.</summary>
     public ref ChangeCount Changes => ref _changes;
 
-    public bool TryGet(ReadOnlySpan<byte> key, out IndexEntry entry) => TryGet(Descend(), key, out entry);
+    public bool TryGet(ReadOnlySpan<byte> key, out IndexEntry entry)
+    {
+        var leaf = Locate(key, out var position, out var found);
+        entry = found ? leaf.EntryAt(position) : default;
+        return found;
+    }
+
+    /// <summary>Finds a key on any thread. False if a change has interfered. The entry of an absent key is the default.</summary>
+    /// <remarks>All bounds are checked, so a half-changed node causes a wrong entry or an exception, and nothing worse.</remarks>
+    public bool TryGetBesideWrites(ReadOnlySpan<byte> key, out IndexEntry entry)
+    {
+        entry = default;
+        var changes = _changes.Ended;
+        try
+        {
+            var isWhole = _unfinished == 0;
+            if (!_changes.IsUnchangedSince(changes))
+                return false;
+            if (!isWhole)
+                throw new StoreFailedException("a change of the index of keys has failed");
+            TryGet(_root, key, out entry);
+            return _changes.IsUnchangedSince(changes);
+        }
+        catch (Exception) when (!_changes.IsUnchangedSince(changes))
+        {
+            return false;
+        }
+    }
 
     /// <summary>Fills an empty index with a tree of the first generation.</summary>
     public void Load(IndexNode root)
@@ -59,9 +101,12 @@ internal sealed class KeyIndex
         using var change = ChangeCount.Begin(ref _changes);
         while (true)
         {
-            var outcome = Set(DescendToChange(), key, entry, out old, out var right, out var separator);
+            Locate(key, out var position, out var found);
+            _unfinished++;
+            var outcome = Set(WritableRoot(), new Place(_path, position, found), key, entry, out old, out var right, out var separator);
             if (right is not null)
                 _root = new IndexInner(_generation, _root, separator!, right);
+            _unfinished--;
             if (outcome != SetOutcome.Retry)
                 return outcome == SetOutcome.Replaced;
         }
@@ -71,8 +116,13 @@ internal sealed class KeyIndex
     public bool Remove(ReadOnlySpan<byte> key, out IndexEntry old)
     {
         using var change = ChangeCount.Begin(ref _changes);
-        if (!Remove(DescendToChange(), key, out old))
+        var leaf = Locate(key, out var position, out var found);
+        old = found ? leaf.EntryAt(position) : default;
+        if (!found)
             return false;
+        _unfinished++;
+        Remove(WritableRoot(), new Place(_path, position, found), old.Elements);
+        _unfinished--;
         while (_root is IndexInner { Count: 1 } inner)
             _root = inner.Children[0]!;
         return true;
@@ -83,7 +133,10 @@ internal sealed class KeyIndex
     {
         using var change = ChangeCount.Begin(ref _changes);
         var removed = new List<IndexLeaf>();
-        _root = RemoveRange(DescendToChange(), first, first + count, removed) ?? new IndexLeaf(_generation);
+        Descents++;
+        _unfinished++;
+        _root = RemoveRange(WritableRoot(), first, first + count, removed) ?? new IndexLeaf(_generation);
+        _unfinished--;
         while (_root is IndexInner { Count: 1 } inner)
             _root = inner.Children[0]!;
         return removed;
@@ -256,27 +309,58 @@ internal sealed class KeyIndex
         return _root;
     }
 
-    private IndexNode DescendToChange()
+    /// <summary>Tries the leaf of the last key first: a write usually follows a read of its key, and a load comes in order.</summary>
+    private IndexLeaf Locate(ReadOnlySpan<byte> key, out int position, out bool found)
+    {
+        var (node, isFirst, isLast) = (_root, true, true);
+        for (var path = _path; node is IndexInner inner && (int)(path & ChildMask) is var child && child < inner.Count; path >>= ChildBits)
+            (node, isFirst, isLast) = (inner.Children[child]!, isFirst && child == 0, isLast && child == inner.Count - 1);
+        if (node is IndexLeaf recent)
+        {
+            position = recent.FindSlot(key, out found);
+            if (found || ((position > 0 || isFirst) && (position < recent.Count || isLast)))
+                return recent;
+        }
+
+        (node, _path) = (Descend(), 0);
+        for (var shift = 0; node is IndexInner inner; shift += ChildBits)
+        {
+            var child = inner.ChildFor(key);
+            _path |= (ulong)child << shift;
+            node = inner.Children[child]!;
+        }
+
+        position = ((IndexLeaf)node).FindSlot(key, out found);
+        return (IndexLeaf)node;
+    }
+
+    private IndexNode WritableRoot()
     {
         _recentLeaf = null;
         if (_root.Generation != _generation)
-            _root = _root.Clone(_generation);
-        return Descend();
+            _root = Copy(_root);
+        return _root;
     }
 
     private IndexNode WritableChild(IndexInner inner, int index)
     {
         var child = inner.Children[index]!;
-        return child.Generation == _generation ? child : inner.Children[index] = child.Clone(_generation);
+        return child.Generation == _generation ? child : inner.Children[index] = Copy(child);
     }
 
-    private IndexNode MakeWritable(IndexNode node) => node.Generation == _generation ? node : node.Clone(_generation);
+    private IndexNode MakeWritable(IndexNode node) => node.Generation == _generation ? node : Copy(node);
+
+    private IndexNode Copy(IndexNode node)
+    {
+        CopiedBytes += node is IndexLeaf ? node.Bytes : IndexInner.ObjectBytes;
+        return node.Clone(_generation);
+    }
 
     /// <summary>Returns the memory of the nodes up to a generation. No node is of a later generation than its parent.</summary>
     private static long BytesUpTo(IndexNode node, int generation)
     {
         if (node.Generation <= generation)
-            return node.FrozenBytes;
+            return node.Bytes;
         var bytes = 0L;
         for (var i = 0; node is IndexInner inner && i < inner.Count; i++)
             bytes += BytesUpTo(inner.Children[i]!, generation);
@@ -290,13 +374,17 @@ internal sealed class KeyIndex
         return (IndexLeaf)node;
     }
 
-    private SetOutcome Set(IndexNode node, ReadOnlySpan<byte> key, IndexEntry entry, out IndexEntry old, out IndexNode? right, out byte[]? separator)
+    private SetOutcome Set(
+        IndexNode node, Place place, ReadOnlySpan<byte> key, IndexEntry entry, out IndexEntry old, out IndexNode? right, out byte[]? separator)
     {
         if (node is IndexLeaf leaf)
-            return SetInLeaf(leaf, key, entry, out old, out right, out separator);
+            return SetInLeaf(leaf, place, key, entry, out old, out right, out separator);
         var inner = (IndexInner)node;
-        var index = inner.ChildFor(key);
-        var outcome = Set(WritableChild(inner, index), key, entry, out old, out var newChild, out var newSeparator);
+        var index = place.Child;
+        var bytes = inner.Children[index]!.Bytes;
+        var child = WritableChild(inner, index);
+        var outcome = Set(child, place.Below, key, entry, out old, out var newChild, out var newSeparator);
+        inner.AddBytes(child.Bytes - bytes);
         if (outcome != SetOutcome.Retry)
             inner.AddKeys(index, outcome == SetOutcome.Added ? 1 : 0, entry.Elements - old.Elements);
         if (newChild is not null)
@@ -306,10 +394,10 @@ internal sealed class KeyIndex
     }
 
     private static SetOutcome SetInLeaf(
-        IndexLeaf leaf, ReadOnlySpan<byte> key, IndexEntry entry, out IndexEntry old, out IndexNode? right, out byte[]? separator)
+        IndexLeaf leaf, Place place, ReadOnlySpan<byte> key, IndexEntry entry, out IndexEntry old, out IndexNode? right, out byte[]? separator)
     {
         right = NoSplit(out separator);
-        var position = leaf.FindSlot(key, out var found);
+        var (_, position, found) = place;
         old = found ? leaf.EntryAt(position) : default;
         if (found ? leaf.TryReplace(position, key, entry) : leaf.TryInsert(position, key, entry))
             return found ? SetOutcome.Replaced : SetOutcome.Added;
@@ -323,27 +411,25 @@ internal sealed class KeyIndex
         return null;
     }
 
-    private bool Remove(IndexNode node, ReadOnlySpan<byte> key, out IndexEntry old)
+    private void Remove(IndexNode node, Place place, int elements)
     {
         if (node is IndexLeaf leaf)
         {
-            var position = leaf.FindSlot(key, out var found);
-            old = found ? leaf.EntryAt(position) : default;
-            if (found)
-                leaf.RemoveAt(position);
-            return found;
+            leaf.RemoveAt(place.Position);
+            return;
         }
+
         var inner = (IndexInner)node;
-        var index = inner.ChildFor(key);
+        var index = place.Child;
+        var bytes = inner.Children[index]!.Bytes;
         var child = WritableChild(inner, index);
-        if (!Remove(child, key, out old))
-            return false;
-        inner.AddKeys(index, -1, 1 - old.Elements);
+        Remove(child, place.Below, elements);
+        inner.AddBytes(child.Bytes - bytes);
+        inner.AddKeys(index, -1, 1 - elements);
         if (child.Keys == 0)
             inner.RemoveChild(index);
         else if (child.IsSparse)
             MergeWithNeighbour(inner, index);
-        return true;
     }
 
     /// <summary>Removes the positions [from, to) of a node, which can reach beyond both of its ends. Returns null if no key is left.</summary>
@@ -369,9 +455,10 @@ internal sealed class KeyIndex
         var index = 0;
         for (var start = 0L; start < to;)
         {
-            var (keys, surplus) = (inner.Children[index]!.Keys, inner.Children[index]!.Surplus);
+            var (keys, surplus, bytes) = (inner.Children[index]!.Keys, inner.Children[index]!.Surplus, inner.Children[index]!.Bytes);
             var rest = RemoveRange(inner.Children[index]!, from - start, to - start, removed);
             inner.AddKeys(index, (rest?.Keys ?? 0) - keys, (rest?.Surplus ?? 0) - surplus);
+            inner.AddBytes((rest?.Bytes ?? 0) - bytes);
             if (rest is not null)
                 inner.Children[index++] = rest;
             else
@@ -428,6 +515,14 @@ internal sealed class KeyIndex
             parent.RemoveChild(left + 1);
             return;
         }
+    }
+
+    /// <summary>The way from a node to the slot of a key.</summary>
+    private readonly record struct Place(ulong Path, int Position, bool Exists)
+    {
+        public int Child => (int)(Path & ChildMask);
+
+        public Place Below => new(Path >> ChildBits, Position, Exists);
     }
 
     /// <summary>A position in the index. In a tree that is not frozen, it is valid until the next change.</summary>

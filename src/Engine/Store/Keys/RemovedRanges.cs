@@ -4,7 +4,7 @@ namespace RaftKv.Engine.Store.Keys;
 internal readonly record struct RemovedRange(byte[] From, byte[] To, long Below);
 
 /// <summary>
-/// The ranges of a space that were removed without tombstones. Their records stay in FASTER's log and hash index until the log's begin passes
+/// The ranges of a space that were removed without tombstones. Their records stay in the log and the address cache until the log's begin passes
 /// them, so reads by key and recovery ask <see cref="Contains"/>. The shard's thread makes the changes.
 /// </summary>
 /// <remarks>

@@ -176,6 +176,7 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
             ResultStatus.NotFound => throw new CutException((CutEnd)answer.Result.Body[0] switch
             {
                 CutEnd.NoSpace => $"The cut of group {group} has ended because a disk is nearly full. Free some space and start again.",
+                CutEnd.NoMemory => $"The cut of group {group} has ended because its node is short of memory. Start again with fewer writes.",
                 CutEnd.Idle => $"The cut of group {group} has ended because nothing was read for two minutes. Start again.",
                 _ => $"The cut of group {group} is no longer open. Its node was restarted or replaced its data, or its replicas differ. "
                     + "Start again.",

@@ -215,7 +215,7 @@ internal static class NodeStarter
             if (!environment.IsAlone)
                 RecoveryMark.Check(files, directory);
             if (!directory.IsNew)
-                ChangeShards(options.Shards, environment, directory, NodeLog.Create(loggers));
+                ChangeShards(options, environment, directory, NodeLog.Create(loggers));
             directory.DeleteUnusedStores();
             var logOptions = LogOptions(options, environment, directory);
             // Existing stores open while the log is read. New stores wait for the log: a directory with a store but
@@ -330,19 +330,20 @@ internal static class NodeStarter
     }
 
     /// <summary>Gives an existing node the number of shards in the options, unless that is 0.</summary>
-    private static void ChangeShards(int shards, NodeEnvironment environment, DataDirectory directory, ILogger logger)
+    private static void ChangeShards(RaftKvOptions options, NodeEnvironment environment, DataDirectory directory, ILogger logger)
     {
-        var before = directory.Stores;
+        var (before, shards) = (directory.Stores, options.Shards);
         if (shards == 0 || shards == before)
             return;
         try
         {
             NodeLog.ShardsChange(logger, before, shards);
             var moved = StoreDivision.Change(
-                environment.Files, directory, shards, path => environment.OpenStore(path, directory.Keys).ForBlocking().GetAwaiter().GetResult());
+                environment.Files, directory, shards, path => environment.OpenStore(path, directory.Keys).ForBlocking().GetAwaiter().GetResult(),
+                (environment.Memory ?? ProcessMemory.For(options)).CreateBudget(options, shards).CopyCeiling);
             NodeLog.ShardsChanged(logger, moved);
         }
-        catch (Exception e) when (e is DiskFullException or StoreDamagedException)
+        catch (Exception e) when (e is DiskFullException or StoreDamagedException or UnreadableRecordException or InsufficientMemoryException)
         {
             NodeLog.ShardsNotChanged(logger, directory.FullPath, before, shards, e.Message);
         }

@@ -23,7 +23,8 @@ internal static class StoreDivision
     /// <summary>Changes the number of stores of a directory. Returns the number of groups that were moved.</summary>
     /// <exception cref="DiskFullException">There is no space for the copies; the directory keeps its number of stores.</exception>
     /// <exception cref="IOException">The disk failed.</exception>
-    public static int Change(IFileSystem files, DataDirectory directory, int count, Func<string, IStateStore> open)
+    /// <exception cref="InsufficientMemoryException">The indexes and their copies would exceed <paramref name="maxIndexBytes"/>.</exception>
+    public static int Change(IFileSystem files, DataDirectory directory, int count, Func<string, IStateStore> open, long maxIndexBytes = long.MaxValue)
     {
         var before = directory.Stores;
         var moved = 0;
@@ -36,6 +37,10 @@ internal static class StoreDivision
                 for (var i = 0; i < Math.Max(before, count); i++)
                     stores.Add(open(directory.StorePath(i)));
                 RemoveStrangers(stores, before);
+                var needed = stores.Index().Sum(store => store.Item.Groups.ToList().Sum(group =>
+                    StateSize.Of(store.Item.Open(group)).IndexBytes * (NodeConfiguration.ShardOf(group, count) == store.Index ? 1 : 2)));
+                if (needed > maxIndexBytes)
+                    throw new InsufficientMemoryException($"the indexes and their copies need {needed >> 20} MiB; give the process more memory");
                 moved = CopyGroups(stores, before, count);
             }
             finally

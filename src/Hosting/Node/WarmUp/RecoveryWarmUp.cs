@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
@@ -46,6 +47,7 @@ internal static class RecoveryWarmUp
 
     private static void Fill(FasterStateStore store)
     {
+        store.DirectoryLevel = static () => FeatureLevel.Current;
         using var machine = new StateMachine(store.Open(1));
         for (byte index = 1; index <= Writes; index++)
         {

@@ -49,6 +49,7 @@ internal sealed class IndexBuilder(SlabPool pool)
     private void AddLeaf(ReadOnlySpan<byte> firstKey)
     {
         var separator = _leaf is null ? [] : _leaf.SeparatorAfter(_leaf.Count - 1, firstKey);
+        _leaf?.Trim();
         _leaf = new IndexLeaf(pool.Rent());
         _leaves.Add((separator, _leaf));
     }

@@ -22,9 +22,6 @@ internal sealed class KeyBatch(int capacity)
 
     public int Count { get; private set; }
 
-    /// <summary>Sum of the lengths of the keys.</summary>
-    public int KeyBytes => _used - (Count * EntryBytes);
-
     private static int EntryBytes => Unsafe.SizeOf<IndexEntry>();
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]

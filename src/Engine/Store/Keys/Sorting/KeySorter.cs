@@ -7,8 +7,9 @@ namespace RaftKv.Engine.Store.Keys;
 /// runs are merged at the end. Inserting the keys one by one would wait for the memory of another leaf each time. Used by one thread at a time.
 /// </summary>
 /// <param name="expectedKeys">Number of keys that remain at the end.</param>
+/// <param name="roomyBytes">Memory beyond which runs are merged sooner, at the cost of time; 0 or less for no limit.</param>
 /// <remarks>Invariant: overwritten and removed keys are dropped when the runs outgrow the index (RecoveredRecordsTests).</remarks>
-internal sealed class KeySorter(SlabPool pool, long expectedKeys)
+internal sealed class KeySorter(SlabPool pool, long expectedKeys, long roomyBytes = 0)
 {
     /// <summary>The <see cref="IndexEntry.ValueLength"/> of an entry that removes its key.</summary>
     public const int Removed = -1;
@@ -26,25 +27,29 @@ internal sealed class KeySorter(SlabPool pool, long expectedKeys)
     private long _addedKeys;
     private long _addedKeyBytes;
 
-    /// <summary>Sorts a batch and adds its keys.</summary>
-    public void Add(KeyBatch batch)
+    /// <summary>Merges drop a key if this is false for its last address.</summary>
+    public Func<ReadOnlySpan<byte>, long, bool>? IsLive { get; set; }
+
+    public void Add(KeyBatch batch) => Add(SortedRun.Of(batch, pool));
+
+    public void Add(SortedRun run)
     {
-        if (batch.Count == 0)
+        if (run.Keys == 0)
             return;
-        _addedKeys += batch.Count;
-        _addedKeyBytes += batch.KeyBytes;
-        batch.Sort();
-        AddRun(RunOf(batch));
+        _addedKeys += run.Keys;
+        _addedKeyBytes += run.KeyBytes;
+        AddRun(run);
         var indexBytes = expectedKeys * (LeafBytesPerKey + Math.Min(MaxExpectedKeyBytes, _addedKeyBytes / _addedKeys));
         // The first run is the result of the last merge. The others must be worth reading it again.
-        if (_runs.Count >= MinMergedRuns && _runBytes > Math.Max(indexBytes, _runs[0].Bytes * 4 / 3))
+        var limit = roomyBytes > 0 && _runBytes > roomyBytes ? _runs[0].Bytes * 9 / 8 : Math.Max(indexBytes, _runs[0].Bytes * 4 / 3);
+        if (_runs.Count >= MinMergedRuns && _runBytes > limit)
             AddRun(RunOf(Merge()));
     }
 
     /// <summary>Returns the keys in order. The sorter is empty afterwards.</summary>
     public MergedRuns Merge()
     {
-        var merged = new MergedRuns([.. _runs]);
+        var merged = new MergedRuns([.. _runs], IsLive);
         _runs.Clear();
         _runBytes = 0;
         return merged;
@@ -55,25 +60,6 @@ internal sealed class KeySorter(SlabPool pool, long expectedKeys)
         run.Flush();
         _runs.Add(run);
         _runBytes += run.Bytes;
-    }
-
-    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
-    private SortedRun RunOf(KeyBatch sorted)
-    {
-        var run = new SortedRun(pool);
-        var shared = 0;
-        for (var i = 0; i < sorted.Count; i++)
-        {
-            var key = sorted.KeyAt(i);
-            var next = i + 1 < sorted.Count ? sorted.KeyAt(i + 1) : [];
-            var sharedWithNext = KeyBatch.SharedLength(key, next);
-            if (sharedWithNext == key.Length && key.Length == next.Length)
-                continue;
-            run.Append(key, shared, sorted.EntryAt(i));
-            shared = sharedWithNext;
-        }
-
-        return run;
     }
 
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]

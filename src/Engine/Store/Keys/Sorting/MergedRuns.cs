@@ -24,6 +24,7 @@ internal sealed class MergedRuns
     private const long Ended = -1;
 
     private readonly SortedRun[] _runs;
+    private readonly Func<ReadOnlySpan<byte>, long, bool>? _isLive;
 
     // Node n has the children 2n and 2n + 1. Run r is node r + the number of runs.
     private readonly long[] _losers;
@@ -31,8 +32,10 @@ internal sealed class MergedRuns
     private bool _isWinnerRead;
 
     /// <param name="runs">The oldest run first. No key is empty.</param>
-    public MergedRuns(SortedRun[] runs)
+    /// <param name="isLive">See <see cref="KeySorter.IsLive"/>.</param>
+    public MergedRuns(SortedRun[] runs, Func<ReadOnlySpan<byte>, long, bool>? isLive)
     {
+        _isLive = isLive;
         _runs = runs;
         _losers = new long[runs.Length];
         _winner = runs.Length == 0 ? Ended : FindWinner(1);
@@ -67,7 +70,7 @@ internal sealed class MergedRuns
                 return false;
             Shared = Math.Min(Shared, (int)(_winner >> SharedShift));
         }
-        while ((_winner & Duplicate) != 0 || Entry.ValueLength == KeySorter.Removed);
+        while ((_winner & Duplicate) != 0 || Entry.ValueLength == KeySorter.Removed || _isLive?.Invoke(Key, Entry.Address) is false);
         return true;
     }
 

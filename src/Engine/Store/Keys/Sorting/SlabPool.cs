@@ -14,6 +14,16 @@ internal sealed class SlabPool
     public byte[] Rent(int minBytes = SlabBytes) =>
         minBytes <= SlabBytes && _free.TryDequeue(out var slab) ? slab : GC.AllocateUninitializedArray<byte>(Math.Max(minBytes, SlabBytes));
 
+    /// <summary>Like <see cref="Rent"/>, for bytes to which none are added. Long keys could leave half of each array unused.</summary>
+    public byte[] CopyOf(ReadOnlySpan<byte> bytes)
+    {
+        var slab = Fills(bytes.Length) ? Rent(bytes.Length) : new byte[bytes.Length];
+        bytes.CopyTo(slab);
+        return slab;
+    }
+
+    public static bool Fills(int bytes) => bytes >= SlabBytes / 16 * 15;
+
     public void Return(byte[] slab)
     {
         if (slab.Length == SlabBytes)

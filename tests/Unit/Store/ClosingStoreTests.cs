@@ -8,7 +8,7 @@ namespace RaftKv.Tests.Unit.Store;
 
 /// <summary>Threads read a store while another thread closes it.</summary>
 [Trait(Tier.Name, Tier.Gate)]
-public class ReaderPoolTests
+public class ClosingStoreTests
 {
     [Fact]
     public void Closing_a_store_waits_for_its_readers_and_refuses_later_ones()
