@@ -1,7 +1,7 @@
 using RaftKv.Engine;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.HybridLog;
-using RaftKv.Tests.Harness;
+using RaftKv.Tests.Harness.Io;
 using Xunit;
 using static RaftKv.Tests.Unit.Store.StoreFixture;
 

@@ -730,7 +730,8 @@ public sealed class FasterStateStore : IStateStore
     private FasterKV<SpanByte, SpanByte> CreateKv() =>
         new(new FasterKVSettings<SpanByte, SpanByte>
         {
-            IndexSize = RecordChains.BucketBytes,
+            // The least that FASTER accepts. RecordChains replaces the table.
+            IndexSize = 8 * RecordChains.BucketBytes,
             EqualityComparer = _chains,
             LogDevice = _device,
             PageSize = LogMemory.InitialPageBytes,
