@@ -62,7 +62,7 @@ public interface IGroupState
     }
 
     /// <summary>True if <see cref="Read"/> of this key would wait for the disk.</summary>
-    /// <param name="record">The record; without an address if the key was just removed with its range.</param>
+    /// <param name="record">The record.</param>
     bool MustReadDisk(Space space, ReadOnlySpan<byte> key, out DiskRecord record)
     {
         record = default;

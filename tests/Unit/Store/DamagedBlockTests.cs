@@ -129,6 +129,7 @@ public sealed class DamagedBlockTests
         using var fixture = Filled(0);
         fixture.Disk.Drop("/store/parity.0");
         Assert.DoesNotContain(fixture.Store.Reread(), part => part.Damage is not null);
+        SyncRedundancy(fixture);
         fixture.Disk.SpoilSector("/store/log.0", 10 * 4096);
         fixture.Restart();
         AssertAllAreReadable(fixture);
@@ -209,11 +210,16 @@ public sealed class DamagedBlockTests
         for (var i = 0; i < Keys; i++)
             fixture.Put(i, StoreFixture.Value(i, 100));
         fixture.Checkpoint();
-        // The store does not sync its redundancy. The system writes it within half a minute.
+        SyncRedundancy(fixture);
+        return fixture;
+    }
+
+    /// <summary>The store does not sync its redundancy. The system writes it within half a minute.</summary>
+    private static void SyncRedundancy(StoreFixture fixture)
+    {
         using var redundancy = fixture.Disk.Open("/store/parity.0", OpenMode.Existing);
         redundancy.SyncData();
         fixture.Disk.SyncDirectory("/store");
-        return fixture;
     }
 
     private static void AssertAllAreReadable(StoreFixture fixture)

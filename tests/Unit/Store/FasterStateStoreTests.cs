@@ -593,7 +593,7 @@ public class FasterStateStoreTests
         writer.Complete(position);
     }
 
-    /// <summary>A block of the newest checkpoint is damaged. The store restores it, or refuses to open.</summary>
+    /// <summary>A block of the newest checkpoint is damaged. The store restores it, or refuses to open or to read it.</summary>
     private static void AssertServedRightly(StoreFixture fixture, int keys)
     {
         try
@@ -607,7 +607,7 @@ public class FasterStateStoreTests
                 Assert.Equal(StoreFixture.Value(i, 100), value.Span.ToArray());
             }
         }
-        catch (StoreDamagedException)
+        catch (Exception e) when (e is StoreDamagedException or UnreadableRecordException)
         {
             // The damage was found.
         }

@@ -9,7 +9,7 @@ public sealed class OverflowAllocatorTests
     public void A_store_adds_the_next_page_within_a_few_new_keys()
     {
         const int PageBuckets = 1 << 16, FewKeys = 32;
-        using var fixture = new StoreFixture(StoreFixture.Small with { IndexBytes = 1 << 20 });
+        using var fixture = new StoreFixture(StoreFixture.Small with { IndexBytes = 1 << 20 }, level: 5);
         var faster = FasterInternals.Get(FasterInternals.Get(fixture.Store, "_kv"), "overflowBucketsAllocator")!;
         for (var key = 0; key < FewKeys; key++)
             fixture.Put(key, [1]);

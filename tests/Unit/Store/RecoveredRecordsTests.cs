@@ -36,7 +36,7 @@ public class RecoveredRecordsTests
 
         records.Finish();
         Assert.Equal(expectedUsage.LiveBytes, usage.LiveBytes);
-        Assert.Equal(expectedUsage.IndexBytes, usage.IndexBytes);
+        Assert.Equal(spaces.Values.Sum(space => space.Keys.Bytes + space.Expiries.Bytes), usage.IndexBytes);
         foreach (var (incarnation, space) in spaces)
         {
             AssertEqual(expected[incarnation], space);

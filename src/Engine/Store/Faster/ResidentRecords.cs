@@ -33,12 +33,9 @@ internal sealed class ResidentRecords(LogAccessor<SpanByte, SpanByte> log, Addre
             _recent.Set(hash, space.Incarnation, key, address);
         }
 
-        var isLogged = address >= log.BeginAddress;
-        if (isLogged && address < log.HeadAddress)
-            return false;
-        if (!isLogged || space.Removed.Contains(key, address))
+        if (address < log.BeginAddress || space.Removed.Contains(key, address))
             address = 0;
-        return true;
+        return address == 0 || address >= log.HeadAddress;
     }
 
     /// <summary>Returns the record that <see cref="TryFind"/> has just found.</summary>
