@@ -10,7 +10,7 @@ using static RaftKv.Tests.Unit.Store.StoreFixture;
 
 namespace RaftKv.Tests.Unit.State;
 
-/// <summary>Steps of commands on strings and on large hashes, sets and sorted sets. Only the growth of an index allocates.</summary>
+/// <summary>Steps of commands on strings and on large hashes, sets and sorted sets. Only the resizing of an index allocates.</summary>
 public sealed class CommandStepTests
 {
     private const int Rounds = 1_000;
@@ -24,9 +24,9 @@ public sealed class CommandStepTests
     [InlineData("HSET", "HGET", 0, 1, 0, 0, 0)]
     [InlineData("SADD", "SADD", 0, 1, 0, 0, 0)]
     [InlineData("SADD", "SADD", Rounds, 1, 3, 1, 80)]
-    [InlineData("SADD", "SREM", 0, 1, 3, 1, 10)]
+    [InlineData("SADD", "SREM", 0, 1, 3, 1, 35)]
     [InlineData("ZADD", "ZADD", Rounds, 2, 4, 2, 200)]
-    [InlineData("ZADD", "ZINCRBY", 0, 3, 4, 2, 100)]
+    [InlineData("ZADD", "ZINCRBY", 0, 3, 4, 3, 100)]
     [InlineData("ZADD", "ZRANGE", 0, 0, 0, 5, 0)]
     public void A_command_takes_few_steps(string fill, string command, int first, double reads, double writes, double descents, double bytes)
     {

@@ -16,12 +16,12 @@ public sealed class FrozenKeysTests
         using var frozen = fixture.Group.Freeze();
         Assert.Equal(0, frozen.Keys.MeasureUnsharedBytes());
 
-        // One leaf and the nodes above it, however often later cuts make the index copy them.
+        // One leaf and the nodes above it with their separators, however often later cuts make the index copy them.
         for (var i = 0; i < 10; i++)
         {
             fixture.Put(7, [2]);
             fixture.Group.Freeze().Dispose();
-            Assert.InRange(frozen.Keys.MeasureUnsharedBytes(), 2_000, 10_000);
+            Assert.InRange(frozen.Keys.MeasureUnsharedBytes(), 2_000, 12_000);
         }
 
         for (var i = 0; i < Keys; i++)

@@ -129,7 +129,7 @@ public sealed class LogWindowTests
     public void A_larger_ring_keeps_more_records_but_leaves_no_more_unwritten_and_loads_no_more()
     {
         const int Keys = 4_000;
-        using var fixture = new StoreFixture(Options with { RingBytes = 64 * Page });
+        using var fixture = new StoreFixture(Options with { RingBytes = 64 * Page, UsesKeyFiles = false });
         for (var i = 0; i < 3 * Keys; i++)
         {
             fixture.Put(i, StoreFixture.Value(i, 1000));
@@ -164,7 +164,8 @@ public sealed class LogWindowTests
             var before = fixture.Store.PageBytes;
             Assert.True(steps < 50 && fixture.Store.HasReclaimableSpace);
             fixture.Store.ReclaimSpace();
-            Assert.InRange(before - fixture.Store.PageBytes, 0, Options.MemoryBytes);
+            // The cache of addresses has the size of a page.
+            Assert.InRange(before - fixture.Store.PageBytes, 0, Options.MemoryBytes + Page);
         }
     }
 
@@ -202,16 +203,16 @@ public sealed class LogWindowTests
     {
         using var fixture = new StoreFixture(Options with { IndexBytes = 1 << 20 });
         var empty = fixture.Store.IndexBytes;
-        // Keys with a common prefix take less than is counted.
         for (var i = 0; i < 4000; i++)
             fixture.Group.Write(Keyspace.User, StoreFixture.Value(i % 2000, 48), new RecordHeader(1, i % 2 * 1000), StoreFixture.Value(i, i % 7));
         fixture.Complete();
-        var real = fixture.Store.Spaces.Values.Sum(space => space.Keys.FreezeRoot().Bytes + space.Expiries.FreezeRoot().Bytes);
-        var full = fixture.Store.IndexBytes;
-        Assert.InRange(full - empty, real, real * 3 / 2);
+        long Real() => fixture.Store.Spaces.Values.Sum(space => StoreSpace.OwnBytes + space.Keys.Bytes + space.Expiries.Bytes);
+        var full = Real();
+        Assert.Equal(empty + full, fixture.Store.IndexBytes);
         fixture.Checkpoint();
         fixture.Restart();
-        Assert.Equal(full, fixture.Store.IndexBytes);
+        Assert.Equal(empty + Real(), fixture.Store.IndexBytes);
+        Assert.InRange(Real(), 3000 * 48, full);
         fixture.Group.Clear(Keyspace.User);
         Assert.Equal(empty, fixture.Store.IndexBytes);
     }

@@ -54,7 +54,7 @@ public sealed class StoreOpeningTests
 
     [Theory]
     [InlineData(200, 1000, false)]
-    [InlineData(4000, 1, true)]
+    [InlineData(6000, 1, true)]
     public void The_pages_get_the_memory_that_the_indexes_leave(int keys, int valueBytes, bool needsDisk)
     {
         const int Memory = 320 << 10;

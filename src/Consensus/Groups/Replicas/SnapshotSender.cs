@@ -151,7 +151,7 @@ internal sealed class SnapshotSender(Replica replica, ReplicaContext context)
     {
         if (_reader is null)
             return;
-        _pausedUntil[_peer] = context.Now + OfferAgainAfter;
+        _pauses[_peer] = (context.Now + OfferAgainAfter, WasShortOfSpace: false);
         End();
     }
 

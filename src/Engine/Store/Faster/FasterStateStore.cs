@@ -378,8 +378,8 @@ public sealed class FasterStateStore : IStateStore
     {
         ThrowIfFailed();
         MeasureSpace();
-        _window.Trim();
         _window.Addresses.Shrink();
+        _window.Trim();
         // Without a checkpoint, the next start would build the hash index again.
         return (TryEndChains() && _checkpointer.Last.Tail > 0) || (CompactionHolds == 0 && _compactor.StepWithoutEntries());
     }
