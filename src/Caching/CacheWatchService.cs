@@ -26,7 +26,7 @@ internal sealed class CacheWatchService(IServiceProvider services) : IHostedServ
             new LocalTags(new HybridCaches(FindCaches, logger)),
             logger);
         // The watch must not keep the execution context of the request that starts it.
-        Ambient.Post(stop => _ = watch.RunAsync(stop), _stop.Token);
+        Ambient.Post(stop => FullHeap.Guard(watch.RunAsync(stop)), _stop.Token);
         return watch;
     }
 

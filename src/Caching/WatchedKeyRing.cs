@@ -53,7 +53,7 @@ internal sealed partial class WatchedKeyRing(
         var ring = new Ring(this, _provider.GetCurrentKeyRing());
         // The watch must not keep the execution context of the request that starts it.
         if (!Volatile.Read(ref _isWatching) && !Interlocked.Exchange(ref _isWatching, true))
-            Ambient.Post(stop => _ = WatchAsync(stop), _stop.Token);
+            Ambient.Post(stop => FullHeap.Guard(WatchAsync(stop)), _stop.Token);
         return ring;
     }
 

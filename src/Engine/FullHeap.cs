@@ -1,12 +1,10 @@
-using System.Runtime.ExceptionServices;
-
 namespace RaftKv.Engine;
 
 /// <summary>
 /// Keeps a failed allocation on a node's thread, timer or pool work from ending the process, which belongs to an application. Thread-safe.
 /// </summary>
 /// <remarks>
-/// Invariant: no work is lost unnoticed. It may have been a reply or the renewal of a timer, so all running nodes fail (FullHeapTests).
+/// Invariant: all running nodes fail when such work is lost, because it may have been a reply or the renewal of a timer (FullHeapTests).
 /// This class must have no static constructor: one that fails in a full heap fails for ever.
 /// </remarks>
 public static class FullHeap
@@ -19,7 +17,6 @@ public static class FullHeap
     private static int s_watchers;
     private static int s_losses;
     private static Exception? s_lastLoss;
-    private static Func<Exception, bool>? s_processGuard;
 
     /// <summary>True if an exception is a failed allocation, or wraps one.</summary>
     public static bool IsCauseOf(Exception? failure) => failure is not null && (failure is OutOfMemoryException || IsCauseOf(failure.InnerException));
@@ -29,31 +26,19 @@ public static class FullHeap
     {
         if (!IsCauseOf(failure) || Volatile.Read(ref s_watchers) == 0)
             return false;
-        GuardProcess();
         s_lastLoss = failure;
         Interlocked.Increment(ref s_losses);
         return true;
     }
 
-    /// <summary>Allows <see cref="GuardProcess"/>, which then needs no memory.</summary>
-    /// <remarks>A thread outside the pool would end silently, and it could be the one that fires all timers.</remarks>
-    public static void PrepareProcessGuard() => s_processGuard = static e => Thread.CurrentThread.IsThreadPoolThread && TryReport(e);
-
-    /// <summary>
-    /// Makes <see cref="TryReport"/> the process's handler of unhandled exceptions. Nothing else catches a failed allocation of an await.
-    /// A process can set only one such handler, so call this only when the heap is nearly full: the application has set its own by then.
-    /// </summary>
-    public static void GuardProcess()
+    /// <summary>Reports a failed allocation in a loop that nobody awaits.</summary>
+    public static void Guard(Task loop)
     {
-        try
+        if (!loop.IsCompletedSuccessfully)
         {
-            if (Interlocked.Exchange(ref s_processGuard, null) is { } guard)
-                ExceptionHandling.SetUnhandledExceptionHandler(guard);
-        }
-        catch (Exception e) when (e is InvalidOperationException or OutOfMemoryException)
-        {
-            // The process has a handler already.
-            return;
+            _ = loop.ContinueWith(
+                static failed => Guard(static task => task.GetAwaiter().GetResult(), failed), CancellationToken.None,
+                TaskContinuationOptions.OnlyOnFaulted | TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
         }
     }
 
@@ -91,8 +76,6 @@ public static class FullHeap
     /// <param name="handler">Must have been created before the failure: even a static lambda is allocated at its first use.</param>
     public static void Handle(Action<Exception> handler, Exception failure)
     {
-        if (IsCauseOf(failure))
-            GuardProcess();
         for (var end = Environment.TickCount64 + LongestWait; ; Pause())
         {
             try

@@ -106,7 +106,7 @@ internal sealed class SendQueue : IPoolWork
     }
 
     /// <summary>Continues writing on the thread pool.</summary>
-    void IPoolWork.Run() => _ = WriteAllAsync();
+    void IPoolWork.Run() => FullHeap.Guard(WriteAllAsync());
 
     /// <summary>
     /// Sends one frame, or the first part of a long one, on the caller's thread. Leaves the rest to the thread pool,

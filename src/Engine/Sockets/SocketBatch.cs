@@ -14,7 +14,7 @@ namespace RaftKv.Engine.Sockets;
 internal sealed unsafe class SocketBatch : IDisposable
 {
     private const int DontWait = 0x40, NoSignal = 0x4000; // MSG_DONTWAIT, MSG_NOSIGNAL
-    private const int Interrupted = 4, WouldBlock = 11;
+    private const int Interrupted = 4, WouldBlock = 11, NoBuffers = 105;
 
     private readonly Uring _ring;
     private readonly byte _operation;
@@ -98,9 +98,17 @@ internal sealed unsafe class SocketBatch : IDisposable
     {
         var socket = _sockets[number];
         socket.ReleaseReference();
-        if (_operation == Uring.Send)
-            socket.OnSent(result);
-        else
-            socket.OnReceived(new ReadOnlySpan<byte>(_bytes + _starts[number], Math.Max(0, result)), result, _starts[number + 1] - _starts[number]);
+        try
+        {
+            if (_operation == Uring.Send)
+                socket.OnSent(result);
+            else
+                socket.OnReceived(new(_bytes + _starts[number], Math.Max(0, result)), result, _starts[number + 1] - _starts[number]);
+        }
+        catch (Exception e) when (FullHeap.TryReport(e))
+        {
+            // The batch must go on, or its results would reach the sockets of the next one.
+            socket.OnReceived([], -NoBuffers, 0);
+        }
     }
 }

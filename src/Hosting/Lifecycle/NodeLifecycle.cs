@@ -237,9 +237,15 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     private async Task ReportFailureAsync(Task<string> failure)
     {
         var reason = await failure.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        // The application may exit at once, and the log has the cause.
-        _flushLog!();
-        _failure.TrySetResult(reason);
+        try
+        {
+            // The application may exit at once, and the log has the cause.
+            _flushLog!();
+        }
+        finally
+        {
+            _failure.TrySetResult(reason);
+        }
     }
 
     /// <summary>Sends the clients to other nodes. The application of a removed node runs on, and would keep them.</summary>
@@ -266,7 +272,8 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
 
     private async Task StopOnceAsync()
     {
-        await Parts.Port.CloseAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var closed = Parts.Port.CloseAsync();
+        await (_running?.Runtime.Shutdown.WaitForPartAsync(closed) ?? closed).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await _stopping.CancelAsync().ConfigureAwait(false);
         Task? opening;
         lock (_gate)

@@ -98,12 +98,7 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
         long Limit() => isShared ? Math.Max(MemoryDefaults.LeastBudget, bytes / Math.Max(1, Volatile.Read(ref _sharingNodes))) : bytes;
     }
 
-    public void OnNodeStarted(RaftKvOptions options)
-    {
-        CountNodes(options, 1);
-        if (IsMeasured && !options.OwnsProcess)
-            FullHeap.PrepareProcessGuard();
-    }
+    public void OnNodeStarted(RaftKvOptions options) => CountNodes(options, 1);
 
     public void OnNodeStopped(RaftKvOptions options) => CountNodes(options, -1);
 
@@ -124,10 +119,7 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
     /// <summary>Returns the room for pages. If the heap leaves none, they need the memory that the runtime's compiler has freed.</summary>
     private long MakeRoomForPages()
     {
-        var heap = CommittedHeap();
-        if (heap > available / 4 * 3)
-            FullHeap.GuardProcess();
-        var room = (available / 3 * 4) - OutsideHeapBytes - heap;
+        var room = (available / 3 * 4) - OutsideHeapBytes - CommittedHeap();
         if (room <= 0 && Milliseconds() is var now && now >= Volatile.Read(ref _nextTrim))
         {
             Volatile.Write(ref _nextTrim, now + TrimInterval);

@@ -122,7 +122,7 @@ internal sealed class QueueChannel(WriteOrder order, Action unregister) : WriteO
         // The loop serves all callers, so it does not get the execution context of this one.
         using var flow = ExecutionContext.SuppressFlow();
         if (sendsAtOnce)
-            _ = RunAsync();
+            FullHeap.Guard(RunAsync());
         else
             NodeQueues.Start(RunAsync);
     }

@@ -31,7 +31,7 @@ internal sealed class StreamChannel(Stream stream) : IFrameChannel, IPoolWork
     public void Start(IFrameReceiver receiver)
     {
         _receiver = receiver;
-        Ambient.Post(static channel => _ = channel.ReceiveAsync(), this);
+        Ambient.Post(static channel => FullHeap.Guard(channel.ReceiveAsync()), this);
     }
 
     public void Send(ClientFrame type, ReadOnlySpan<byte> head, ReadOnlySpan<byte> body = default)
@@ -77,7 +77,7 @@ internal sealed class StreamChannel(Stream stream) : IFrameChannel, IPoolWork
         if (Reactor.Current is not null && _queued.Length > ReadBytes)
             Ambient.Post(this);
         else
-            _ = WriteAsync();
+            FullHeap.Guard(WriteAsync());
     }
 
     private async Task WriteAsync()

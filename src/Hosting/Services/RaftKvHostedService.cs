@@ -1,8 +1,9 @@
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using RaftKv.Engine;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Jobs;
 using RaftKv.Hosting.Node;
-using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
 
 namespace RaftKv.Hosting;
 
@@ -71,8 +72,16 @@ internal sealed partial class RaftKvHostedService(
         var reason = opening.Exception?.InnerException?.Message ?? await node.Failure;
         if (node.Lifecycle.AwaitsStop)
             return;
-        LogNodeFailed(reason);
         FailureExit.Set();
+        try
+        {
+            LogNodeFailed(reason);
+        }
+        catch (Exception e) when (FullHeap.IsCauseOf(e))
+        {
+            // The application must stop all the same.
+        }
+
         // A removed node fails during its start. A host that is stopped while it starts throws, which would replace the exit code.
         if (node.Lifecycle.IsRemoved)
             await node.Lifecycle.Parts.Clock.DelayAsync(TimeSpan.FromSeconds(3), lifetime.ApplicationStarted)

@@ -33,7 +33,7 @@ internal sealed class TenantFeeds(Catalogue catalogue, GroupRequests requests, T
             _feeds[key] = (feed, catalogue.Clock.GetTimestamp());
             // The feed serves all readers, so it does not get the execution context of the first one.
             if (isNew)
-                Ambient.Post(started => _ = RunAsync(key, started), feed);
+                Ambient.Post(started => FullHeap.Guard(RunAsync(key, started)), feed);
         }
 
         return feed.ReadAsync(position, cancellationToken);

@@ -58,7 +58,7 @@ internal sealed partial class KeyEvents : IPoolWork, IDisposable
         pattern.IndexOfAny("*?[\\"u8) is var special and >= 0 && "__ke"u8.StartsWith(pattern[..special]);
 
     /// <summary>Begins to read changes. Returns at the first wait.</summary>
-    public void Run() => _ = FollowAsync(_from, _stopped);
+    public void Run() => FullHeap.Guard(FollowAsync(_from, _stopped));
 
     public void Dispose()
     {

@@ -69,7 +69,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
     /// <summary>True once the lane has looked at its queue. Only <see cref="ScriptLanes"/> uses it.</summary>
     public bool HasBegun { get; set; }
 
-    void IPoolWork.Run() => _ = RunAsync();
+    void IPoolWork.Run() => FullHeap.Guard(RunAsync());
 
     /// <summary>Ends the long job that runs, without any effect. False if none runs.</summary>
     public bool TryKill()

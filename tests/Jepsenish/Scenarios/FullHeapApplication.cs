@@ -12,7 +12,7 @@ internal static class FullHeapApplication
 
     public static Command Create()
     {
-        var place = new Argument<string>("place").AcceptOnlyFromAmong("shard", "timer", "pool");
+        var place = new Argument<string>("place").AcceptOnlyFromAmong("shard", "timer", "pool", "loop");
         var port = new Argument<int>("port");
         var command = new Command(Name) { place, port };
         command.Hidden = true;
@@ -34,13 +34,14 @@ internal static class FullHeapApplication
             timer.Change(TimeSpan.Zero, Timeout.InfiniteTimeSpan);
         else if (place == "pool")
             Ambient.Post(AllocateTooMuch, place);
+        else if (place == "loop")
+            FullHeap.Guard(Task.Run(() => AllocateTooMuch(null)));
         else
             FailShardInFullHeap(node);
         Console.WriteLine(await node.Failure);
-        // Like the runtime, which throws the failure of an await outside of any code of the node.
-        using var watcher = new FullHeap.Watcher();
-        ThreadPool.QueueUserWorkItem(AllocateTooMuch);
-        SpinWait.SpinUntil(() => place == "shard" || watcher.Loss is not null);
+        // This throws if the node has taken the process's only handler.
+        if (place != "shard")
+            ExceptionHandling.SetUnhandledExceptionHandler(static _ => false);
         await node.DisposeAsync();
     }
 
@@ -49,7 +50,7 @@ internal static class FullHeapApplication
     /// <summary>Fills the heap to its last byte, and keeps it full until the handler of the shard's failure has tried to allocate.</summary>
     private static void FailShardInFullHeap(RaftKvNode node)
     {
-        // This handler takes the place of the node's, so that the node's own threads must not rely on one.
+        // The runtime's threads can fail too. Those of the node must not rely on a handler.
         ExceptionHandling.SetUnhandledExceptionHandler(static _ => Thread.CurrentThread.Name is not ['r', 'a', 'f', 't', ..]);
         var held = new object[100_000];
         var collections = int.MaxValue;

@@ -17,6 +17,7 @@ public sealed class FullHeapTests : IDisposable
     [SkippableTheory]
     [InlineData("timer")]
     [InlineData("pool")]
+    [InlineData("loop")]
     public Task A_failed_allocation_without_a_caller_ends_only_the_node(string place) => CheckAsync(place);
 
     [SkippableFact]

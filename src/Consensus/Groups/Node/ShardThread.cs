@@ -137,7 +137,7 @@ internal sealed class ShardThread : IDisposable
             shard.Stop(reason);
         }
 #pragma warning disable CA1031 // see above
-        catch (Exception e)
+        catch (Exception e) when (!FullHeap.IsCauseOf(e))
 #pragma warning restore CA1031
         {
             onFailure(e);

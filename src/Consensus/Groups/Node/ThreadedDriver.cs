@@ -65,10 +65,17 @@ internal sealed class ThreadedDriver : INodeDriver
 
     public void RunInBackground(Action work)
     {
-        // Created first, because the stop would wait for ever for a count without work.
-        var counted = new CountedWork(work, _backgroundWork);
         _backgroundWork.AddCount();
-        ThreadPool.UnsafeQueueUserWorkItem(counted, preferLocal: false);
+        try
+        {
+            ThreadPool.UnsafeQueueUserWorkItem(new CountedWork(work, _backgroundWork), preferLocal: false);
+        }
+        catch (OutOfMemoryException)
+        {
+            // The stop would wait for ever for a count without work.
+            _backgroundWork.Signal();
+            throw;
+        }
     }
 
     public async ValueTask StopAsync(string reason)

@@ -67,7 +67,7 @@ internal sealed partial class Shard : IWalCompletion
     private long _nextSweep = long.MaxValue;
     private long _notSweptBefore = long.MinValue;
     private long _lastTurn = long.MaxValue;
-    private volatile bool _isStopped;
+    private volatile bool _isStopped, _hasEndedRequests;
 
     /// <summary>Creates the shard and all its parts.</summary>
     /// <param name="wallClocks">The wall clocks of all nodes, shared by the shards.</param>
@@ -288,10 +288,10 @@ internal sealed partial class Shard : IWalCompletion
         Context.Health.Stop();
     }
 
-    /// <summary>Stops the shard and ends all waiting requests.</summary>
+    /// <summary>Stops the shard and ends all waiting requests. A call that a full heap interrupts can be repeated.</summary>
     public void Stop(string reason)
     {
-        if (_isStopped)
+        if (_hasEndedRequests)
             return;
         var refusal = new Refusal(RefusalKind.Stopping, reason);
         Inbox.Close(refusal);
@@ -308,6 +308,7 @@ internal sealed partial class Shard : IWalCompletion
         Remotes.EndAll(refusal);
         Inbox.EndRemaining();
         Context.LongCommands.Stop();
+        _hasEndedRequests = true;
     }
 
     /// <summary>Sends a message to all connected peers, in a turn.</summary>

@@ -148,14 +148,15 @@ internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte,
             try
             {
                 device.Epoch.Resume();
+                MemoryOrder.FullBarrier();
             }
             catch (OutOfMemoryException e)
             {
                 device.FailInEpoch(e);
+                _slot.Dispose();
                 throw;
             }
 
-            MemoryOrder.FullBarrier();
             // A checkpoint leaves a phase when all threads in the epoch agree. Without this, it would wait for a moment without readers.
             var state = kv.SystemState;
             for (var phase = 0; state.Phase != Phase.REST && phase < Phases; phase++)
@@ -164,9 +165,10 @@ internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte,
 
         public void Dispose()
         {
-            Volatile.ReadBarrier();
+            using var slot = _slot;
             try
             {
+                Volatile.ReadBarrier();
                 _device.Epoch.Suspend();
             }
             catch (OutOfMemoryException e)
@@ -174,8 +176,6 @@ internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte,
                 _device.FailInEpoch(e);
                 throw;
             }
-
-            _slot.Dispose();
         }
     }
 }

@@ -355,7 +355,8 @@ public sealed class WalWriter : IDisposable
     private void FailPending(Exception failure)
     {
         (_failure, _inFlightCount) = (failure, 0);
-        // The exception can have come between the completions of two batches.
+        // The exception can have come within the completion of a batch, whose shard would wait for ever.
+        FullHeap.TryReport(failure);
         _pending.RemoveAll(static batch => batch.Target is null);
         CompleteBatches(_pending.Count, failure);
     }

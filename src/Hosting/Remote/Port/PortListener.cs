@@ -74,7 +74,7 @@ internal sealed class PortListener : IDisposable
             foreach (var check in listener._checks)
                 await check.StartAsync(CancellationToken.None).ConfigureAwait(false);
             port.Log.OnOpened(listener.EndPoint);
-            Ambient.Post(static opened => _ = opened.AcceptAsync(), listener);
+            Ambient.Post(static opened => FullHeap.Guard(opened.AcceptAsync()), listener);
             return listener;
         }
         catch (Exception e) when (e is SocketException or IOException or InvalidDataException or UnauthorizedAccessException)
