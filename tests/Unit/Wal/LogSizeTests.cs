@@ -54,6 +54,20 @@ public class LogSizeTests : WalFixture
         var log = OpenAfterLoad(kept: 10);
         Rest(log, 20);
         Assert.InRange(Files.ReadAll(SegmentPath(log.Index.Segments[^1].Number + 2)).Length, log.Index.LiveBytes, Largest / 2);
+        Assert.InRange(log.Index.Segments[^1].Size, 0, Largest / 2);
+    }
+
+    [Fact]
+    public void Segments_double_one_by_one_after_a_quiet_time()
+    {
+        var log = OpenAfterLoad();
+        Rest(log, 20);
+        for (var i = 0; i < 100; i++)
+        {
+            var size = log.Index.Segments[^1].Size;
+            Write(log, 5000);
+            Assert.InRange(log.Index.Segments[^1].Size, 0, 2 * size);
+        }
     }
 
     [Fact]

@@ -143,8 +143,8 @@ public sealed class WriteAheadLog : IDisposable
     /// <summary>True if the current segment is damaged or oversized, and another one is ready.</summary>
     private bool MustLeaveSegment => (_index.IsLastDamaged || IsOversized) && _allocator.ReadyCount > 1;
 
-    /// <summary>True if a load has left a long segment to a quiet log, and compaction would free it at once.</summary>
-    private bool IsOversized => _current.Size > _allocator.QuietSize && _index.LiveBytes <= _current.Size / 32;
+    /// <summary>True if a load has left a long segment to a quiet log. The short reserve could not take its further records.</summary>
+    private bool IsOversized => _current.Size > _allocator.QuietSize;
 
     /// <summary>
     /// True if less space is free than the segments of idle groups may occupy.

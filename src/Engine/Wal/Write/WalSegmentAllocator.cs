@@ -58,6 +58,9 @@ internal sealed class WalSegmentAllocator : IDisposable
 
     private long _quietSize = long.MaxValue;
 
+    /// <summary>Doubles with each segment after a quiet time. A short segment would be full before a long one is zeroed.</summary>
+    private long _maxNextSize = int.MaxValue;
+
     public WalSegmentAllocator(
         IFileSystem files, string directory, WalOptions options, WalIdentity identity, ulong next, IEnumerable<WalSegment> ready, WalIndex index)
     {
@@ -139,6 +142,8 @@ internal sealed class WalSegmentAllocator : IDisposable
     {
         lock (_queues)
             Volatile.Write(ref _quietSize, isQuiet && !IsDiskTight ? _options.QuietSizeFor(_index.LiveBytes) : long.MaxValue);
+        if (QuietSize != long.MaxValue)
+            _maxNextSize = 2 * QuietSize;
     }
 
     /// <summary>Takes back segments that the log no longer needs.</summary>
@@ -354,7 +359,7 @@ internal sealed class WalSegmentAllocator : IDisposable
     private void Begin()
     {
         UpdateFullSize();
-        var size = Math.Min(_options.SizeOf(_next), Math.Min(FullSize, QuietSize));
+        var size = Math.Min(Math.Min(_options.SizeOf(_next), _maxNextSize), Math.Min(FullSize, QuietSize));
         var unfinished = Path.Combine(_directory, WalSegmentHeader.UnfinishedName(_next));
         IFile file;
         if ((TryTake(_kept, size) ?? TryTake(_retired, size)) is { } old)
@@ -395,6 +400,7 @@ internal sealed class WalSegmentAllocator : IDisposable
         _unfinished = new WalSegment(
             _next, Path.Combine(_directory, WalSegmentHeader.FileName(_next)), file, size, WalSegmentHeader.Seed(_identity, _next));
         _zeroed = 0;
+        _maxNextSize = Math.Min(2 * _maxNextSize, int.MaxValue);
         _next++;
     }
 
