@@ -72,6 +72,7 @@ public sealed class CompactionRuleTests
         }
 
         Assert.InRange(mostExcess, Floor / 2, Floor);
+        Assert.InRange(fixture.Store.MeasureRoom().Garbage, 0, fixture.Store.LogBytes);
     }
 
     [Theory]

@@ -29,9 +29,12 @@ internal sealed class CompactionPace
     }
 
     /// <summary>A request can wait for such a step in each of its turns, so the step is short unless writes wait for space.</summary>
-    public void BeginStepWithoutEntry(bool isDiskTight)
+    /// <param name="isDiskTight">True if writes may soon wait for space.</param>
+    /// <param name="doEntriesWait">True if they wait for a slow disk. The step then pays only their debt.</param>
+    public void BeginStepWithoutEntry(bool isDiskTight, bool doEntriesWait = false)
     {
-        _debt = Math.Max(_debt, IdleWork * UnitBytes);
+        if (isDiskTight || !doEntriesWait)
+            _debt = Math.Max(_debt, IdleWork * UnitBytes);
         _work = isDiskTight ? MaxWork : IdleWork;
     }
 

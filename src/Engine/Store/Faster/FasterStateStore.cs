@@ -68,6 +68,9 @@ public sealed class FasterStateStore : IStateStore
     private readonly DiskReserve _reserve;
     private readonly DiskSpaceMonitor _diskSpace;
     private readonly string _directory;
+
+    // ReclaimedEnd is 0 until the first checkpoint.
+    private readonly long _beginAtStart;
     private readonly PooledBuffer _scratch = new();
 
     // For the ticket of each open snapshot and frozen state: the copied bytes of all indexes at its start, and the bytes of its own.
@@ -117,6 +120,7 @@ public sealed class FasterStateStore : IStateStore
         }
 
         _serial = manifest.Serial;
+        _beginAtStart = StoreRecovery.BlockStart(manifest.Begin);
         _nextIncarnation = manifest.NextIncarnation;
         _evicted = new EvictedRecords(_device);
         foreach (var group in manifest.Groups)
@@ -368,7 +372,7 @@ public sealed class FasterStateStore : IStateStore
     {
         MeasureSpace();
         // Garbage that compaction leaves on a nearly full disk cannot be freed, for example the unused ends of pages.
-        var garbage = IsShortOfSpace && !_compactor.IsReclaiming ? 0 : TailAddress - ReclaimedEnd - LiveBytes;
+        var garbage = IsShortOfSpace && !_compactor.IsReclaiming ? 0 : TailAddress - Math.Max(ReclaimedEnd, _beginAtStart) - LiveBytes;
         return _diskSpace.GetRoom(garbage + _keyFiles.Bytes, _compactor.IsReclaiming);
     }
 

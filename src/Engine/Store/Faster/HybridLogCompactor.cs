@@ -152,7 +152,8 @@ internal sealed class HybridLogCompactor(
         if (!_hasSeenEntry)
             return;
         _replayEnd = 0;
-        if (Garbage + log.BeginAddress - store.ReclaimedEnd > AllowedGarbage && !IsCompacting)
+        var freed = log.BeginAddress - store.ReclaimedEnd;
+        if (freed >= store.Options.CompactionFloor / 4 && Garbage + freed > AllowedGarbage && !IsCompacting)
             _freeUntil = log.BeginAddress & -_stepBytes;
     }
 
@@ -174,7 +175,7 @@ internal sealed class HybridLogCompactor(
             }
         }
 
-        _pace.BeginStepWithoutEntry(store.IsDiskTight);
+        _pace.BeginStepWithoutEntry(store.IsDiskTight, doEntriesWait: !store.HasRoomFor(0));
         ContinueCopying();
         return !store.IsCheckpointRunning && store.ReclaimedEnd < (_isWaitingForSpace ? log.BeginAddress & -_stepBytes : _freeUntil);
     }
