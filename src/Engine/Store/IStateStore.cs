@@ -105,6 +105,11 @@ public interface IStateStore : IDisposable
     /// </summary>
     bool HasReclaimableSpace => false;
 
+    /// <summary>Deletes optional files if the disk is nearly full. A store without entries does not notice that by itself.</summary>
+    void YieldSpace()
+    {
+    }
+
     /// <summary>Notes that the shard has time for checkpoints that free space. It can set <see cref="HasReclaimableSpace"/>.</summary>
     void OnSpareTime()
     {

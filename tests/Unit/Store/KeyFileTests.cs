@@ -134,6 +134,36 @@ public sealed class KeyFileTests
     }
 
     [Fact]
+    public void Damage_that_prevents_a_file_is_reported()
+    {
+        using var fixture = Fill(Options);
+        Replace(fixture.Disk, Second, null);
+        fixture.Disk.Drop("/store/parity.0");
+        for (var block = 4; block < 40; block++)
+            fixture.Disk.FlipBit("/store/log.0", 8 * block * 4_200);
+        fixture.Checkpoint();
+        Assert.NotNull(fixture.Store.CompactionDamage);
+    }
+
+    [Fact]
+    public void After_a_start_the_scrubber_begins_anywhere_and_reads_everything()
+    {
+        using var fixture = Fill(Options, keys: 4_000);
+        var parts = fixture.Store.Reread().Select(part => part.Bytes).ToList();
+        HashSet<int> placesOfLast = [];
+        for (var start = 0; start < 5; start++)
+        {
+            fixture.Checkpoint();
+            fixture.Restart();
+            var read = fixture.Store.Reread().Select(part => part.Bytes).ToList();
+            Assert.Equal(parts.Order(), read.Order());
+            placesOfLast.Add(read.IndexOf(parts[^1]));
+        }
+
+        Assert.True(placesOfLast.Count > 1);
+    }
+
+    [Fact]
     public void The_files_give_way_on_a_nearly_full_disk()
     {
         using var fixture = Fill(Options);

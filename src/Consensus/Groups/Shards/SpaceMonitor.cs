@@ -52,6 +52,7 @@ internal sealed partial class SpaceMonitor(ReplicaTable replicas, ShardTime time
 
     /// <summary>Actions that wait for room in the store, and the bytes that they need.</summary>
     private readonly List<(long Bytes, Action Action)> _waiting = [];
+    private long _nextYield;
     private long _nextReclaim = long.MinValue;
     private long _nextCheckpoint = long.MinValue;
     private long _shortSince;
@@ -153,6 +154,12 @@ internal sealed partial class SpaceMonitor(ReplicaTable replicas, ShardTime time
     /// <summary>Reclaims some space, if a step is due.</summary>
     public void ReleaseGarbage()
     {
+        if (time.Now >= _nextYield)
+        {
+            _nextYield = time.Now + Grace;
+            store.YieldSpace();
+        }
+
         if (time.Now < _nextReclaim || !store.HasReclaimableSpace)
             return;
         _nextReclaim = time.Now + ReclaimInterval;

@@ -26,11 +26,13 @@ internal sealed class KeyFiles(IFileSystem files, string directory, FasterStoreO
     // The maintenance thread would keep compaction and checkpoints waiting while a large store gets its first files.
     private WorkerThread? _worker;
     private volatile StoreManifest? _newest;
-    private volatile bool _isClosing, _hasDamage;
+    private volatile bool _isClosing, _hasDamage, _isQueued;
     private bool _mayHaveFiles;
 
     /// <summary>Bytes of the files that were loaded or written. Any thread.</summary>
     public long Bytes => _lengths.IsEmpty ? 0 : _lengths.Sum(file => file.Value);
+
+    private bool IsSpaceNeeded => files.FreeBytes(directory) < options.KeptFreeBytes;
 
     /// <summary>Adds the keys from an address to the end of its page. If it returns false, the caller must add all those records again.</summary>
     public bool TryLoad(StoreManifest manifest, long from, RecoveredRecords into)
@@ -84,6 +86,15 @@ internal sealed class KeyFiles(IFileSystem files, string directory, FasterStoreO
             Attempt(() => (_worker ??= new("raftkv-store-keys") { OnFailure = static _ => { } }).Post(() => Update(manifest)));
     }
 
+    /// <summary>Deletes files while the disk is nearly full, in the background.</summary>
+    public void YieldSpace()
+    {
+        if (_isQueued || _lengths.IsEmpty || _newest is not { } manifest || !IsSpaceNeeded)
+            return;
+        _isQueued = true;
+        Follow(manifest);
+    }
+
     /// <summary>Makes the next start read a damaged part of the log, so that it replaces the store. Any thread.</summary>
     public void OnDamage(long from, long to) => Attempt(() =>
     {
@@ -116,8 +127,9 @@ internal sealed class KeyFiles(IFileSystem files, string directory, FasterStoreO
 
     private void Update(StoreManifest manifest)
     {
+        _isQueued = false;
         var (first, present) = (manifest.Begin / _pageBytes, ListPages());
-        foreach (var page in present.Where(page => page < first || files.FreeBytes(directory) < options.KeptFreeBytes))
+        foreach (var page in present.TakeWhile(page => page < first || IsSpaceNeeded))
             Attempt(() => Delete(page));
         var end = IsLong(manifest) ? manifest.Tail / _pageBytes : 0;
         var lastAtClose = end - 1 - (options.MemoryBytes / _pageBytes);
@@ -135,12 +147,11 @@ internal sealed class KeyFiles(IFileSystem files, string directory, FasterStoreO
 
     private void Write(StoreManifest manifest, long page, KeyBatch batch, SlabPool pool)
     {
-        var isWritten = false;
+        var (from, isWritten) = (Math.Max(manifest.Begin, page * _pageBytes), false);
         try
         {
             using var file = new KeyFile(files.Open(PathOf(page), OpenMode.CreateNew), page, options.Keys);
             file.BeginWriting();
-            var from = Math.Max(manifest.Begin, page * _pageBytes);
             var last = new CheckpointReader(device, manifest).ReadPage(from, (key, entry) =>
             {
                 while (!batch.TryAdd(key, entry))
@@ -156,6 +167,10 @@ internal sealed class KeyFiles(IFileSystem files, string directory, FasterStoreO
                 file.Write(SortedRun.Of(batch, pool));
                 batch.Clear();
             }
+        }
+        catch (StoreDamagedException damage) when (from >= device.ReclaimedEnd)
+        {
+            device.ReportScanDamage(damage, from, from + 1);
         }
         finally
         {

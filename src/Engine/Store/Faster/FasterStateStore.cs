@@ -78,6 +78,7 @@ public sealed class FasterStateStore : IStateStore
     private uint _nextIncarnation;
     private long _serial;
     private long _measuredTail;
+    private bool _hasSkippedValues;
     private bool _disposed;
 
     private FasterStateStore(IFileSystem files, string directory, FasterStoreOptions options, StoreManifest manifest)
@@ -355,7 +356,15 @@ public sealed class FasterStateStore : IStateStore
     public IEnumerable<RereadPart> Reread()
     {
         // Blocks below the last checkpoint's end never change.
-        var (position, end) = _checkpointer.DurableLog;
+        var (begin, end) = _checkpointer.DurableLog;
+        // A node that restarts before the end of a pass must not always verify the same values.
+        var first = _hasSkippedValues ? begin + ((end - begin) / 1000 * new SeededRandom(_checkpointer.Last.Sequence).Below(1000)) : begin;
+        first = Math.Max(begin, first - (first % RereadBytes));
+        return Reread(first, end).Concat(Reread(begin, first));
+    }
+
+    private IEnumerable<RereadPart> Reread(long position, long end)
+    {
         while (position < end)
         {
             position = Math.Max(position, StoreRecovery.BlockStart(_device.ReclaimedEnd));
@@ -375,6 +384,8 @@ public sealed class FasterStateStore : IStateStore
         var garbage = IsShortOfSpace && !_compactor.IsReclaiming ? 0 : TailAddress - Math.Max(ReclaimedEnd, _beginAtStart) - LiveBytes;
         return _diskSpace.GetRoom(garbage + _keyFiles.Bytes, _compactor.IsReclaiming);
     }
+
+    public void YieldSpace() => _keyFiles.YieldSpace();
 
     public void OnSpareTime() => _compactor.OnSpareTime();
 
@@ -437,8 +448,8 @@ public sealed class FasterStateStore : IStateStore
         var others = Options.UnwrittenBytesByStore?.Sum(store => store.Key == _directory ? 0 : store.Value()) ?? 0;
         _diskSpace.Measure(CountUnwritten(), others, LiveBytes);
         _measuredTail = TailAddress;
-        if (_diskSpace.IsTight && _keyFiles.Bytes > 0)
-            _keyFiles.Follow(_checkpointer.Last);
+        if (_diskSpace.IsTight)
+            YieldSpace();
     }
 
     /// <summary>Measures the free disk space if the log has grown by a step since the last measurement.</summary>
@@ -667,7 +678,8 @@ public sealed class FasterStateStore : IStateStore
         var entries = CheckpointLoader.LoadRecords(
             _kv, manifest, _device, _keyFiles, _memory, _window, _spaces, Options.OpeningBytes - _chains.TableBytes, _maintenance);
         Sweeper?.Entries = entries;
-        if (_keyFiles.Bytes > 0)
+        _hasSkippedValues = _keyFiles.Bytes > 0;
+        if (_hasSkippedValues)
             VerifyRecordsOfGroups();
         foreach (var group in _groups.Values)
             group.UpdateEarliestExpiries();

@@ -175,7 +175,9 @@ internal sealed class Scrubber(IScrubbedNode node, ClientClock clock, long bytes
     private async Task CheckStoresAsync()
     {
         var damaged = 0;
-        for (var i = 0; i < node.Stores; i++)
+        // A node that restarts before the end of its first pass must not always verify the same store.
+        var first = CompletedAt == 0 ? clock.GetUtcNow().Millisecond : 0;
+        foreach (var i in Enumerable.Range(first, node.Stores).Select(number => number % node.Stores))
         {
             var damage = await FindDamageAsync(node.RereadStore(i)).ConfigureAwait(false);
             damaged += damage.Count;

@@ -24,7 +24,8 @@ internal static class StoreDivision
     /// <exception cref="DiskFullException">There is no space for the copies; the directory keeps its number of stores.</exception>
     /// <exception cref="IOException">The disk failed.</exception>
     /// <exception cref="InsufficientMemoryException">The indexes and their copies would exceed <paramref name="maxIndexBytes"/>.</exception>
-    public static int Change(IFileSystem files, DataDirectory directory, int count, Func<string, IStateStore> open, long maxIndexBytes = long.MaxValue)
+    public static int Change(
+        IFileSystem files, DataDirectory directory, int count, Func<string, IStateStore> open, long maxIndexBytes = long.MaxValue)
     {
         var before = directory.Stores;
         var moved = 0;
