@@ -25,8 +25,8 @@ public sealed class CommandStepTests
     [InlineData("SADD", "SADD", 0, 1, 0, 0, 0)]
     [InlineData("SADD", "SADD", Rounds, 1, 3, 1, 80)]
     [InlineData("SADD", "SREM", 0, 1, 3, 1, 35)]
-    [InlineData("ZADD", "ZADD", Rounds, 2, 4, 2, 200)]
-    [InlineData("ZADD", "ZINCRBY", 0, 3, 4, 3, 100)]
+    [InlineData("ZADD", "ZADD", Rounds, 2, 4, 2, 215)]
+    [InlineData("ZADD", "ZINCRBY", 0, 3, 4, 2, 100)]
     [InlineData("ZADD", "ZRANGE", 0, 0, 0, 5, 0)]
     public void A_command_takes_few_steps(string fill, string command, int first, double reads, double writes, double descents, double bytes)
     {

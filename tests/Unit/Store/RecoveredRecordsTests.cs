@@ -53,17 +53,36 @@ public class RecoveredRecordsTests
         }
     }
 
-    [Theory]
-    [InlineData(0, 60)]
-    [InlineData(1, 36)]
-    public void Sorting_takes_bounded_memory_however_many_records_are_overwritten(long roomyBytes, int bytesPerKey)
+    [Fact]
+    public void Sorting_with_little_memory_merges_sooner()
+    {
+        static long MeasurePeak(long roomyBytes)
+        {
+            var (sorter, batch, peak) = (new KeySorter(new SlabPool(), 20_000, roomyBytes), new KeyBatch(200), 0L);
+            for (var i = 1; i <= 60_000; i++)
+            {
+                if (batch.TryAdd(Stored(new Incarnation(1), $"key:{i % 20_000:D12}"), new IndexEntry(8 * i, 1)))
+                    continue;
+                sorter.Add(batch);
+                batch.Clear();
+                peak = Math.Max(peak, sorter.Bytes);
+            }
+
+            return peak;
+        }
+
+        Assert.InRange(MeasurePeak(1), 1, MeasurePeak(0) * 3 / 4);
+    }
+
+    [Fact]
+    public void Sorting_takes_bounded_memory_however_many_records_are_overwritten()
     {
         const int Keys = 50_000;
         var random = new Random(1);
         var spaces = CreateSpaces(new LogUsage(1 << 20));
         var keys = Enumerable.Range(0, Keys).Select(i => Stored(new Incarnation(1), $"key:{i:D12}")).ToArray();
         var before = GC.GetAllocatedBytesForCurrentThread();
-        using var records = new RecoveredRecords(spaces, Keys, 500, _ => { }, null, roomyBytes: roomyBytes);
+        using var records = new RecoveredRecords(spaces, Keys, 500, _ => { }, null);
         for (var i = 1; i <= 10 * Keys; i++)
             records.Add(keys[random.Next(Keys)], new IndexEntry(8 * i, 1));
         records.Finish();
@@ -71,7 +90,7 @@ public class RecoveredRecordsTests
 
         var index = spaces[new Incarnation(1)].Keys.FreezeRoot().Bytes;
         Assert.InRange(index, 15 * Keys, 18 * Keys);
-        Assert.InRange(allocated, index, Keys * bytesPerKey);
+        Assert.InRange(allocated, index, Keys * 60);
     }
 
     [Fact]

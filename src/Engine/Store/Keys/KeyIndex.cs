@@ -27,7 +27,7 @@ internal sealed class KeyIndex
     private int _unfinished;
 
     // The children on the way to the last key, from the lowest bits on. After a change it can lead to any leaf.
-    private ulong _path;
+    private ulong _path, _pathBefore;
 
     // The leaf of the last search for an element, and the position of its first element. Null after a change.
     private IndexLeaf? _recentLeaf;
@@ -309,20 +309,28 @@ internal sealed class KeyIndex
         return _root;
     }
 
-    /// <summary>Tries the leaf of the last key first: a write usually follows a read of its key, and a load comes in order.</summary>
+    /// <summary>Returns the leaf at the end of a path if the key belongs there, and otherwise null.</summary>
+    private IndexLeaf? TryFollow(ulong path, ReadOnlySpan<byte> key, out int position, out bool found)
+    {
+        (position, found) = (0, false);
+        var (node, isFirst, isLast) = (_root, true, true);
+        for (; node is IndexInner inner && (int)(path & ChildMask) is var child && child < inner.Count; path >>= ChildBits)
+            (node, isFirst, isLast) = (inner.Children[child]!, isFirst && child == 0, isLast && child == inner.Count - 1);
+        if (node is not IndexLeaf leaf)
+            return null;
+        position = leaf.FindSlot(key, out found);
+        return found || ((position > 0 || isFirst) && (position < leaf.Count || isLast)) ? leaf : null;
+    }
+
+    /// <summary>Tries the last two leaves first: a write usually follows a read of its key, and a member of a sorted set has two keys.</summary>
     private IndexLeaf Locate(ReadOnlySpan<byte> key, out int position, out bool found)
     {
-        var (node, isFirst, isLast) = (_root, true, true);
-        for (var path = _path; node is IndexInner inner && (int)(path & ChildMask) is var child && child < inner.Count; path >>= ChildBits)
-            (node, isFirst, isLast) = (inner.Children[child]!, isFirst && child == 0, isLast && child == inner.Count - 1);
-        if (node is IndexLeaf recent)
-        {
-            position = recent.FindSlot(key, out found);
-            if (found || ((position > 0 || isFirst) && (position < recent.Count || isLast)))
-                return recent;
-        }
-
-        (node, _path) = (Descend(), 0);
+        if (TryFollow(_path, key, out position, out found) is { } last)
+            return last;
+        (_path, _pathBefore) = (_pathBefore, _path);
+        if (TryFollow(_path, key, out position, out found) is { } before)
+            return before;
+        (var node, _path) = (Descend(), 0);
         for (var shift = 0; node is IndexInner inner; shift += ChildBits)
         {
             var child = inner.ChildFor(key);

@@ -30,6 +30,9 @@ internal sealed class KeySorter(SlabPool pool, long expectedKeys, long roomyByte
     /// <summary>Merges drop a key if this is false for its last address.</summary>
     public Func<ReadOnlySpan<byte>, long, bool>? IsLive { get; set; }
 
+    /// <summary>Memory of the runs.</summary>
+    public long Bytes => _runBytes;
+
     public void Add(KeyBatch batch) => Add(SortedRun.Of(batch, pool));
 
     public void Add(SortedRun run)
