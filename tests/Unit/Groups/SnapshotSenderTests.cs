@@ -77,6 +77,18 @@ public sealed class SnapshotSenderTests
         Assert.Equal(snapshots, node.Store.State.Snapshots);
     }
 
+    [Fact]
+    public void A_snapshot_ends_before_the_copies_of_its_index_fill_the_heap()
+    {
+        using var node = new ShardFixture(members: 3, retainedLogBytes: 0, memoryBytes: 1 << 30);
+        Lead(node);
+        BeginSnapshot(node);
+        node.Store.FrozenIndexBytes = 2L << 30;
+        for (var i = 0; i < 100; i++)
+            Acknowledge(node);
+        Assert.Equal(0, node.Store.State!.Snapshots);
+    }
+
     /// <summary>During a rolling upgrade, the leader's program knows later versions than the follower's.</summary>
     [Theory]
     [InlineData(FeatureLevel.First)]

@@ -195,6 +195,11 @@ public sealed class IndexMemoryTests
             for (var i = 0; i < 2_500; i += 100)
                 fixture.Put(i, [2]);
             Assert.InRange((double)fixture.Store.FrozenIndexBytes / fixture.Store.IndexBytes, 0.4, 0.6);
+            var all = fixture.Store.IndexBytes;
+            fixture.Group.RemoveRange(Keyspace.User, 2_500, 1_500);
+            Assert.InRange((double)fixture.Store.FrozenIndexBytes / all, 0.7, 0.9);
+            fixture.Group.Clear(Keyspace.User);
+            Assert.InRange((double)fixture.Store.FrozenIndexBytes / all, 0.9, 1.1);
         }
 
         Assert.Equal(0, fixture.Store.FrozenIndexBytes);

@@ -82,10 +82,14 @@ internal sealed partial class CutMonitor(Replica replica, ReplicaContext context
         NextDeadline = Cuts.Open.Count == 0 ? long.MaxValue : now + CheckInterval;
     }
 
-    public void EndOpen(CutEnd reason)
+    /// <summary>Like <see cref="EndAll"/>, but the readers learn that memory is short.</summary>
+    public void FreeMemory()
     {
         foreach (var cut in Cuts.Open)
-            End(cut, reason);
+            End(cut, CutEnd.NoMemory);
+        for (var kept = Cuts.KeptCount; kept > 0; kept--)
+            Cuts.Forget(0);
+        _keptBytes = 0;
     }
 
     /// <summary>Ends all cuts and forgets the keys of earlier ones: <see cref="GroupCuts.EndAll"/>.</summary>

@@ -358,12 +358,8 @@ internal sealed class Replica : IReplicaAccess
         _leaderSearch.OnPeerDisconnected(peer);
     }
 
-    /// <summary>Ends the open cuts and the snapshot that is being sent, to free their memory.</summary>
-    public void EndFrozenStates()
-    {
-        Cuts.EndOpen(CutEnd.NoMemory);
-        _snapshotSender.Postpone();
-    }
+    /// <summary>Ends the snapshot that is being sent, to free its memory.</summary>
+    public void PostponeSnapshot() => _snapshotSender.Postpone();
 
     public void Tick(long now)
     {

@@ -98,11 +98,18 @@ internal sealed partial class MemoryMonitor(int shard, ReplicaContext context, I
     {
         var bytes = store.FrozenIndexBytes;
         if (bytes < _budget.Limit / 16 / context.Configuration.Shards
-            || _budget.DataBytes + _budget.BytesOf(MemoryPart.Backups) <= _budget.CopyCeiling)
+            || (_budget.DataBytes + _budget.BytesOf(MemoryPart.Backups) <= _budget.CopyCeiling && _budget.Heap?.HasRoom(0) != false))
             return;
         LogFrozenEnded(bytes >> 20);
+        // Snapshots end last, because their groups lack a replica.
+        var hasCuts = context.Replicas.Any(static replica => replica.Machine.Cuts.Open.Count + replica.Machine.Cuts.KeptCount > 0);
         foreach (var replica in context.Replicas)
-            replica.EndFrozenStates();
+        {
+            if (hasCuts)
+                replica.Cuts.FreeMemory();
+            else
+                replica.PostponeSnapshot();
+        }
     }
 
     private void Measure()

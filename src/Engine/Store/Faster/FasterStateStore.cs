@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using System.Runtime.Intrinsics.X86;
 using FASTER.core;
@@ -72,9 +71,7 @@ public sealed class FasterStateStore : IStateStore
     // ReclaimedEnd is 0 until the first checkpoint.
     private readonly long _beginAtStart;
     private readonly PooledBuffer _scratch = new();
-
-    // For the ticket of each open snapshot and frozen state: the copied bytes of all indexes at its start, and the bytes of its own.
-    private readonly ConcurrentDictionary<long, (long CopiedBefore, long Bytes)> _frozen = new(concurrencyLevel: 1, capacity: 1);
+    private readonly FrozenIndexes _frozen = new();
     private uint _nextIncarnation;
     private long _serial;
     private long _measuredTail;
@@ -163,18 +160,7 @@ public sealed class FasterStateStore : IStateStore
     public long IndexBytes => (_spaces.Count * StoreSpace.OwnBytes) + _usage.IndexBytes
         + (_chains.AreKept ? _chains.TableBytes + (_kv.OverflowBucketCount * RecordChains.BucketBytes) : 0);
 
-    public long FrozenIndexBytes
-    {
-        get
-        {
-            if (_frozen.IsEmpty)
-                return 0;
-            var (oldest, bytes) = (_usage.CopiedIndexBytes, 0L);
-            foreach (var (_, frozen) in _frozen)
-                (oldest, bytes) = (Math.Min(oldest, frozen.CopiedBefore), bytes + frozen.Bytes);
-            return Math.Min(bytes, _usage.CopiedIndexBytes - oldest);
-        }
-    }
+    public long FrozenIndexBytes => _frozen.Bytes;
 
     /// <summary>Returns the feature level of the data directory. No version below that level opens the store again. Null for level 0.</summary>
     public Func<int>? DirectoryLevel { get; set; }
@@ -440,6 +426,7 @@ public sealed class FasterStateStore : IStateStore
     {
         _spaces.Remove(space.Incarnation);
         _usage.Remove(space.Usage);
+        space.Usage.CopiedIndexBytes += space.Usage.IndexBytes;
     }
 
     /// <summary>Measures the free disk space.</summary>
@@ -653,14 +640,14 @@ public sealed class FasterStateStore : IStateStore
     /// <summary>Allows compaction to truncate the log below this snapshot. Any thread.</summary>
     internal void CloseSnapshot(long ticket)
     {
-        _frozen.TryRemove(ticket, out _);
+        _frozen.Remove(ticket);
         _tickets.Close(ticket);
     }
 
     private long OpenTicket(List<StoreSpace> frozen)
     {
         var ticket = _tickets.Open();
-        _frozen[ticket] = (_usage.CopiedIndexBytes, frozen.Sum(space => space.Usage.IndexBytes));
+        _frozen.Add(ticket, frozen);
         return ticket;
     }
 

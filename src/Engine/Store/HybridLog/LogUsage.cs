@@ -20,7 +20,7 @@ internal sealed class LogUsage(long pageBytes)
     /// <summary>Estimate of the unused ends of pages behind long live records. No compaction frees them.</summary>
     public long PaddingBytes { get; private set; }
 
-    /// <summary>Memory of all nodes of the indexes that were ever copied because they were frozen.</summary>
+    /// <summary>Memory of all frozen nodes that the indexes of a space have ever replaced or dropped.</summary>
     public long CopiedIndexBytes { get; set; }
 
     public long PageBytes => pageBytes;

@@ -151,7 +151,7 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
         var growth = Keys.Bytes + Expiries.Bytes - Usage.IndexBytes;
         Usage.IndexBytes += growth;
         log.IndexBytes += growth;
-        log.CopiedIndexBytes += Keys.CopiedBytes + Expiries.CopiedBytes;
+        Usage.CopiedIndexBytes += Keys.CopiedBytes + Expiries.CopiedBytes;
         Keys.CopiedBytes = Expiries.CopiedBytes = 0;
     }
 

@@ -449,6 +449,7 @@ internal sealed class KeyIndex
             return node;
         if (to - from == node.Keys)
         {
+            CopiedBytes += BytesUpTo(node, _generation - 1);
             AddLeaves(node, removed);
             return null;
         }
@@ -519,6 +520,8 @@ internal sealed class KeyIndex
         {
             if (!parent.Children[left]!.CanMerge(parent.Children[left + 1]!))
                 continue;
+            if (parent.Children[left + 1] is IndexLeaf right && right.Generation != _generation)
+                CopiedBytes += right.Bytes;
             WritableChild(parent, left).Merge(parent.Separators[left]!, parent.Children[left + 1]!);
             parent.RemoveChild(left + 1);
             return;
