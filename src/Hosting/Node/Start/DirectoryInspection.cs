@@ -203,7 +203,7 @@ internal sealed class DirectoryInspection
             // A start deletes damaged checkpoints that are newer than the one that it uses.
             if (newest is not null && !_files.FileExists(Path.Combine(directory, newest)))
                 _report.Findings.Add(new($"the newest checkpoint of 'store-{number}' is damaged, and an earlier one is intact",
-                    "copy the directory, then start the node: it replays its log"
+                    $"copy the directory, delete any 'store-{number}/keys.*', then start the node: it replays its log"
                         + (hasPeers ? ", or gets the data from the other nodes" : "")));
             foreach (var group in store.Groups.ToList())
                 ReadGroup(store.Open(group), log, remedy);
