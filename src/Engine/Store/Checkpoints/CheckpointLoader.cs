@@ -79,7 +79,11 @@ internal static class CheckpointLoader
         void LoadPages()
         {
             var isWorthIt = !hasKeyFiles || window.WriteLimit * LoadedShare >= length;
-            var head = reader.FindHead(isWorthIt ? manifest.Tail - window.WriteLimit : StoreRecovery.BlockStart(manifest.Tail));
+            var oldest = manifest.Tail - window.WriteLimit;
+            // A page with a key file is loaded whole or not at all.
+            if (hasKeyFiles && sharedBytes >= 4 * window.WriteLimit)
+                oldest &= -manifest.PageBytes;
+            var head = reader.FindHead(isWorthIt ? oldest : StoreRecovery.BlockStart(manifest.Tail));
             var allocator = FasterInternals.Get(kv, "hlog")!;
             FasterInternals.Set(allocator, "HeadAddress", head);
             FasterInternals.Set(allocator, "SafeHeadAddress", head);
