@@ -12,7 +12,7 @@ public sealed class QueueStepTests
     private static readonly string Value = new('v', 100);
 
     [Theory]
-    [InlineData(3, 12, 22, 20, 11_500)]
+    [InlineData(3, 12, 22, 20.5, 10_000)]
     [InlineData(4, 6, 15, 7, 2_500)]
     public void A_message_with_three_commands_of_its_own_takes_bounded_steps(int level, double reads, double writes, double descents, double bytes)
     {
