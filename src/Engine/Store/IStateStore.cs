@@ -79,7 +79,7 @@ public interface IStateStore : IDisposable
     /// <summary>Estimated memory that open snapshots and frozen states keep beside <see cref="IndexBytes"/>. It grows with writes.</summary>
     long FrozenIndexBytes => 0;
 
-    /// <summary>Describes the damage that has stopped compaction; null if there is none. Thread-safe.</summary>
+    /// <summary>Describes damage that compaction or the writing of key files has met; null if there is none. Thread-safe.</summary>
     string? CompactionDamage => null;
 
     /// <summary>

@@ -143,6 +143,8 @@ public sealed class KeyFileTests
             fixture.Disk.FlipBit("/store/log.0", 8 * block * 4_200);
         fixture.Checkpoint();
         Assert.NotNull(fixture.Store.CompactionDamage);
+        // Compaction goes on, and frees the page once it has no live record.
+        Assert.Null(fixture.Store.ScanDamage);
     }
 
     [Fact]

@@ -32,6 +32,9 @@ internal sealed class KeyFiles(IFileSystem files, string directory, FasterStoreO
     /// <summary>Bytes of the files that were loaded or written. Any thread.</summary>
     public long Bytes => _lengths.IsEmpty ? 0 : _lengths.Sum(file => file.Value);
 
+    /// <summary>Describes damage to the log that has prevented a file; null if there was none. Any thread.</summary>
+    public string? Damage { get; private set; }
+
     private bool IsSpaceNeeded => files.FreeBytes(directory) < options.KeptFreeBytes;
 
     /// <summary>Adds the keys from an address to the end of its page. If it returns false, the caller must add all those records again.</summary>
@@ -170,7 +173,8 @@ internal sealed class KeyFiles(IFileSystem files, string directory, FasterStoreO
         }
         catch (StoreDamagedException damage) when (from >= device.ReclaimedEnd)
         {
-            device.ReportScanDamage(damage, from, from + 1);
+            Damage = damage.Message;
+            batch.Clear();
         }
         finally
         {

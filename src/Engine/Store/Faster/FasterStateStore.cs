@@ -179,7 +179,7 @@ public sealed class FasterStateStore : IStateStore
         _diskSpace.IsShortOfSpace || _compactor.HasWork || (_diskSpace.IsTight && _diskSpace.UnwrittenBytes >= Options.PageBytes)
         || _window.ShouldTrim || _window.Addresses.ShouldShrink || CanEndChains;
 
-    public string? CompactionDamage => ScanDamage?.Message;
+    public string? CompactionDamage => ScanDamage?.Message ?? _keyFiles.Damage;
 
     internal FasterStoreOptions Options { get; }
 

@@ -132,13 +132,6 @@ internal sealed class HybridLogDevice : StorageDeviceBase
     /// <summary>Receives a range of the log with a block that cannot be restored. Called by the thread that has read it.</summary>
     public Action<long, long>? OnDamage { get; set; }
 
-    /// <summary>Reports damage that no request has met. The node learns of it through <see cref="ScanDamage"/>.</summary>
-    public void ReportScanDamage(StoreDamagedException damage, long from, long to)
-    {
-        Volatile.Write(ref _scanDamage, damage);
-        ReportDamage(from, to);
-    }
-
     public void ReportDamage(long from, long to)
     {
         if (from >= ReclaimedEnd)
@@ -272,7 +265,8 @@ internal sealed class HybridLogDevice : StorageDeviceBase
         }
         catch (StoreDamagedException damage)
         {
-            ReportScanDamage(damage, address, address + into.Length);
+            Volatile.Write(ref _scanDamage, damage);
+            ReportDamage(address, address + into.Length);
         }
         catch (Exception exception) when (exception is not OutOfMemoryException)
         {
