@@ -48,6 +48,15 @@ public sealed class FreeHeap(Func<long> limit, Func<bool, long> measure, Func<lo
         }
     }
 
+    /// <summary>True if a recent collection has left no room. While a long one runs, <see cref="HasRoom"/> counts garbage too.</summary>
+    public bool IsFullWithoutGarbage()
+    {
+        if (HasRoom(0))
+            return false;
+        lock (_gate)
+            return _collectedRoom < Waiting && milliseconds() <= _pausesUntil + LongestValidity;
+    }
+
     /// <summary>True if another collection would gain little, unless the application has released objects since the last one.</summary>
     private bool IsNearlyFull(long bytes) => bytes + (limit() / 32) > _collectedRoom - Waiting;
 

@@ -30,6 +30,12 @@ public sealed class FreeHeapTests
         }
     }
 
+    [Theory]
+    [InlineData(50, false)]
+    [InlineData(150, true)]
+    public void Garbage_does_not_make_the_heap_full(long liveBytes, bool isFull) =>
+        Assert.Equal(isFull, new FreeHeap(() => 100, collects => collects ? liveBytes : 200, () => 0).IsFullWithoutGarbage());
+
     [Fact]
     public void Callers_do_not_wait_for_a_long_collection_and_its_result_does_not_hide_later_objects()
     {

@@ -191,10 +191,12 @@ public sealed class IndexMemoryTests
             fixture.Put(i, [1]);
         using (fixture.Group.OpenSnapshot())
         {
+            var second = fixture.Group.OpenSnapshot();
             Assert.Equal(0, fixture.Store.FrozenIndexBytes);
             for (var i = 0; i < 2_500; i += 100)
                 fixture.Put(i, [2]);
             Assert.InRange((double)fixture.Store.FrozenIndexBytes / fixture.Store.IndexBytes, 0.4, 0.6);
+            second.Dispose();
             var all = fixture.Store.IndexBytes;
             fixture.Group.RemoveRange(Keyspace.User, 2_500, 1_500);
             Assert.InRange((double)fixture.Store.FrozenIndexBytes / all, 0.7, 0.9);

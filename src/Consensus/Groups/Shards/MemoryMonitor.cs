@@ -98,7 +98,7 @@ internal sealed partial class MemoryMonitor(int shard, ReplicaContext context, I
     {
         var bytes = store.FrozenIndexBytes;
         if (bytes < _budget.Limit / 16 / context.Configuration.Shards
-            || (_budget.DataBytes + _budget.BytesOf(MemoryPart.Backups) <= _budget.CopyCeiling && _budget.Heap?.HasRoom(0) != false))
+            || (_budget.DataBytes + _budget.BytesOf(MemoryPart.Backups) <= _budget.CopyCeiling && _budget.Heap?.IsFullWithoutGarbage() != true))
             return;
         LogFrozenEnded(bytes >> 20);
         // Snapshots end last, because their groups lack a replica.

@@ -8,8 +8,11 @@ internal sealed class FrozenIndexes
 {
     private readonly ConcurrentDictionary<long, List<(LogUsage Usage, long CopiedBefore, long Bytes)>> _open = new(concurrencyLevel: 1, capacity: 1);
 
-    public long Bytes =>
-        _open.IsEmpty ? 0 : _open.Sum(open => open.Value.Sum(index => Math.Min(index.Bytes, index.Usage.CopiedIndexBytes - index.CopiedBefore)));
+    /// <summary>A node that several of them share counts once.</summary>
+    public long Bytes => _open.IsEmpty ? 0 : _open.SelectMany(open => open.Value)
+        .Where(index => index.Usage.CopiedIndexBytes > index.CopiedBefore)
+        .GroupBy(index => index.Usage)
+        .Sum(space => Math.Min(space.Sum(index => index.Bytes), space.Key.CopiedIndexBytes - space.Min(index => index.CopiedBefore)));
 
     public void Add(long ticket, List<StoreSpace> spaces) =>
         _open[ticket] = spaces.ConvertAll(space => (space.Usage, space.Usage.CopiedIndexBytes, space.Usage.IndexBytes));
