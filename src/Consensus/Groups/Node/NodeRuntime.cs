@@ -519,7 +519,7 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
             if (!isSaved)
                 Volatile.Write(ref isRefused, true);
             done();
-        }), atMost).ConfigureAwait(false);
+        }, shortensLog: Shutdown.StopReason is not null), atMost).ConfigureAwait(false);
         return isComplete && !Volatile.Read(ref isRefused);
     }
 

@@ -96,6 +96,20 @@ internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time
         _waiting.Add(ended);
     }
 
+    /// <summary>Like the other overload. For a stop, a second checkpoint follows a long interval, so that no start reads its entries.</summary>
+    public void WhenSaved(Action<bool> ended, bool shortensLog) => WhenSaved(isSaved =>
+    {
+        if (isSaved && shortensLog && schedule.HasLongFallback)
+        {
+            Request();
+            WhenSaved(_ => ended(true));
+        }
+        else
+        {
+            ended(isSaved);
+        }
+    });
+
     public void OnApplied(long bytes, int accesses, long duration) => schedule.OnApplied(bytes, accesses, duration, time.Now);
 
     public void Poll(LongCommands commands)

@@ -44,6 +44,9 @@ public sealed class WalWriter : IDisposable
     /// </summary>
     private const long LookInterval = 5_000_000;
 
+    /// <summary>Steps of upkeep at a stop. Each copies or zeroes a MiB at most, or deletes a file.</summary>
+    private const int ClosingSteps = 64;
+
     private const int Nobody = -1;
 
     private readonly WriteAheadLog _log;
@@ -173,7 +176,7 @@ public sealed class WalWriter : IDisposable
         while (HasPostedBatches);
     }
 
-    /// <summary>Writes the remaining batches and the empty frame. To be called when no thread drives the log any more.</summary>
+    /// <summary>Writes the remaining batches, shrinks and seals the log. To be called when no thread drives the log any more.</summary>
     public void Finish()
     {
         StopThread();
@@ -182,7 +185,13 @@ public sealed class WalWriter : IDisposable
             return;
         while (HasPostedBatches && _failure is null)
             RunOnce();
-        _ = Compact() || Seal();
+        // The next start reads every segment, so the log leaves only the needed ones, and those as short as a quiet log does.
+        _log.IsClosing = true;
+        for (var steps = 0; steps < ClosingSteps && RunCollected(); steps++)
+        {
+        }
+
+        Seal();
         if (_failure is null)
             _log.SaveGroups();
     }

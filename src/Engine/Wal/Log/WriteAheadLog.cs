@@ -115,6 +115,9 @@ public sealed class WriteAheadLog : IDisposable
 
     internal WalIndex Index => _index;
 
+    /// <summary>True if no further batch comes. The log then counts as quiet.</summary>
+    internal bool IsClosing { get; set; }
+
     /// <summary>Called by the writing thread when <see cref="RunBackgroundStep"/> has work again.</summary>
     internal Action? OnBackgroundWork
     {
@@ -383,7 +386,7 @@ public sealed class WriteAheadLog : IDisposable
     public bool RunBackgroundStep()
     {
         if (_activity is not null)
-            _allocator.SetQuiet(_activity.Update(Volatile.Read(ref _bytes)));
+            _allocator.SetQuiet(IsClosing || _activity.Update(Volatile.Read(ref _bytes)));
         if ((_allocator.ReadyCount > 0 && _compactor.TryReadAhead()) || _allocator.RunStep() || _compactor.TryReadAhead())
             return true;
         if (Volatile.Read(ref _bytes) - _savedAt >= SavedSteps * (long)_options.StepBytes)
