@@ -94,6 +94,13 @@ public interface IGroupState
     /// <summary>Writes or replaces a record. False if it has replaced one.</summary>
     bool Write(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value);
 
+    /// <summary>Writes records that are neighbours: the space has no key from their first one to their last one.</summary>
+    void Add(Space space, in NewRecords records)
+    {
+        for (var i = 0; i < records.Count; i++)
+            Write(space, records.KeyAt(i), records.HeaderAt(i), records.ValueAt(i));
+    }
+
     /// <summary>Requests the memory for a long record from the system, so that its write is quick. Has no visible effect. Any thread.</summary>
     void PrepareWrite(int bytes)
     {

@@ -8,6 +8,9 @@ namespace RaftKv.Engine.State.Execution;
 /// <remarks>Invariant: a refused command (<see cref="IsRefused"/>) changes nothing (<c>PartitionTests</c>, <c>GuardTests</c>).</remarks>
 internal sealed class CommandReply(CommandContext context)
 {
+    /// <summary>Length of a result without a body.</summary>
+    public const int HeadBytes = 1 + sizeof(ulong);
+
     private ResultStatus _refusal;
 
     /// <summary>The encoded result of the entry or query. A command appends its body here, after <see cref="Write(ResultStatus)"/>.</summary>

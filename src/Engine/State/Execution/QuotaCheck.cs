@@ -126,6 +126,20 @@ internal sealed class QuotaCheck(StagedState state, KeyHolds holds, LargeCollect
         return Fits(quota.MaxKeys, keys, keysAfter) || TryOverdraw(QuotaKind.Keys);
     }
 
+    /// <summary>True if <see cref="Admits"/> would admit all of these new keys without an overdraft.</summary>
+    public bool HasRoomFor(Partition partition, in NewRecords records)
+    {
+        var quota = partition.Quota;
+        for (var i = 0; quota.MaxValueBytes != 0 && i < records.Count; i++)
+        {
+            if (records.ValueAt(i).Length > quota.MaxValueBytes)
+                return false;
+        }
+
+        return (quota.MaxKeys == 0 || UsedKeysOf(partition) + records.Count <= quota.MaxKeys)
+            && (quota.MaxBytes == 0 || UsedBytesOf(partition) + records.Bytes <= quota.MaxBytes);
+    }
+
     /// <summary>True if an element of a collection may get a value of this length. <see cref="Admits"/> checks the whole collection.</summary>
     public bool AdmitsElement(Partition partition, int length, int replaced) =>
         _isWaived || Fits(partition.Quota.MaxValueBytes, replaced, length) || TryOverdraw(QuotaKind.ValueBytes);

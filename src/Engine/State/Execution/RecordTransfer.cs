@@ -137,9 +137,17 @@ internal sealed class RecordTransfer(IGroupState state, RecordWriter records, Co
         var expired = new Space(partition, Keyspace.Changes);
         var anyExpired = state.Count(expired) > 0;
         var read = new TransferredRecords(bytes);
+        var users = new Space(partition, Keyspace.User);
+        var plain = new NewRecords(bytes);
         records.IsTransfer = true;
         while (read.MoveNext() && meter.CountAccess() && meter.CountWritten(read.Key.Length + (long)read.Value.Length))
         {
+            var isPlain = !anyExpired && read is { Exists: true, IsElement: false, Header: { Kind: ValueKind.Bytes, ExpireAt: 0 } };
+            if (isPlain && plain.TryAppend(read.Key, read.Header.Revision, read.Value))
+                continue;
+            WriteAndClear(users, ref plain);
+            if (isPlain && plain.TryAppend(read.Key, read.Header.Revision, read.Value))
+                continue;
             var space = new Space(partition, read.IsElement ? Keyspace.Elements : Keyspace.User);
             // The sending group reports the key's last change to watchers.
             if (anyExpired && !read.IsElement)
@@ -157,6 +165,7 @@ internal sealed class RecordTransfer(IGroupState state, RecordWriter records, Co
             records.Write(space, read.Key, header, read.Header.Kind == ValueKind.Lock ? shifted.Span : read.Value);
         }
 
+        WriteAndClear(users, ref plain);
         records.IsTransfer = false;
     }
 
@@ -258,5 +267,22 @@ internal sealed class RecordTransfer(IGroupState state, RecordWriter records, Co
         into.WriteInt64(count);
         BinaryPrimitives.WriteUInt128LittleEndian(into.GetSpan(16), digest.Value);
         into.Advance(16);
+    }
+
+    private void WriteAndClear(Space users, ref NewRecords plain)
+    {
+        if (plain.Count == 0)
+            return;
+        var added = plain;
+        var next = 0;
+        if (records.TryKeepNew(users, ref added))
+        {
+            records.Add(users, added);
+            next = added.Count;
+        }
+
+        for (; next < plain.Count; next++)
+            records.Write(users, plain.KeyAt(next), plain.HeaderAt(next), plain.ValueAt(next));
+        plain.Clear();
     }
 }

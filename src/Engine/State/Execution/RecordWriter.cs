@@ -1,4 +1,5 @@
 using System.IO.Hashing;
+using System.Runtime.CompilerServices;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Changes;
 using RaftKv.Engine.State.Encoding;
@@ -26,6 +27,9 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
 {
     /// <summary>Feature level from which elements are removed as ranges.</summary>
     public const int RangeLevel = 4;
+
+    /// <summary>Fewer new records are not worth the search for the next stored key.</summary>
+    public const int MinAdded = 4;
 
     private UndoLog? _undo;
     private ulong _index;
@@ -106,18 +110,33 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
         // Mostly no record is due, which saves the lookup.
         var hasExpired = IsUserChange(space) && state.EarliestExpiry < _time && state.TryGetListed(space, key, out var old)
             && old.ExpireAt != 0 && _time > old.ExpireAt && !old.IsLock;
-        var isNew = state.Write(space, key, header, value);
-        if (IsSameEverywhere(space))
-            WrittenHash += HashOf(space, key, XxHash3.HashToUInt64(value, header.ExpireAt ^ (long)header.Revision ^ ((long)header.Kind << 60)));
-        // Set after the write: a store that throws has rejected the record and changed nothing.
-        HasIrreversibleChange |= _undo is null;
-        if (!IsUserChange(space) || header.Kind == ValueKind.Lock || (value.IsEmpty && UsedQueue.IsReceipt(key)))
-            return;
-        var events = Cause.OfWrite(isNew, hasExpired);
-        if (state.IsActive)
-            state.AddEvents(space, key, events);
-        else
-            history.Put(space.Partition, key, header, header.Kind.SendsValueToWatches() ? value : [], events);
+        OnWritten(space, key, header, value, isNew: state.Write(space, key, header, value), hasExpired);
+    }
+
+    /// <summary>Keeps the records that precede the next stored key, and so are new. False if <see cref="Add"/> cannot or need not be used.</summary>
+    public bool TryKeepNew(Space users, ref NewRecords records)
+    {
+        if (records.Count < MinAdded || _undo is null || state.IsActive || partitions.IsExporting(users.Partition))
+            return false;
+        using var next = new PooledBuffer();
+        if (state.TryGetNextKey(users, records.KeyAt(0), exclusive: false, next))
+            records.KeepBelow(next.Span);
+        return records.Count >= MinAdded;
+    }
+
+    /// <summary>Writes the records of <see cref="TryKeepNew"/>. The undo log needs only their keys.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    public void Add(Space users, in NewRecords records)
+    {
+        for (var i = 0; i < records.Count; i++)
+        {
+            NoteChange(users, records.KeyAt(i));
+            _undo!.RememberAbsent(users, records.KeyAt(i));
+        }
+
+        state.Add(users, records);
+        for (var i = 0; i < records.Count; i++)
+            OnWritten(users, records.KeyAt(i), records.HeaderAt(i), records.ValueAt(i), isNew: true, hasExpired: false);
     }
 
     /// <summary>Changes the value of a record and keeps its header, the revision included.</summary>
@@ -337,6 +356,22 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
 
     /// <summary>True for changes that watchers see. They see staged ones when the transaction commits.</summary>
     private bool IsUserChange(Space space) => space.Keyspace == Keyspace.User && !IsTransfer;
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private void OnWritten(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value, bool isNew, bool hasExpired)
+    {
+        if (IsSameEverywhere(space))
+            WrittenHash += HashOf(space, key, XxHash3.HashToUInt64(value, header.ExpireAt ^ (long)header.Revision ^ ((long)header.Kind << 60)));
+        // Set after the write: a store that throws has rejected the record and changed nothing.
+        HasIrreversibleChange |= _undo is null;
+        if (!IsUserChange(space) || header.Kind == ValueKind.Lock || (value.IsEmpty && UsedQueue.IsReceipt(key)))
+            return;
+        var events = Cause.OfWrite(isNew, hasExpired);
+        if (state.IsActive)
+            state.AddEvents(space, key, events);
+        else
+            history.Put(space.Partition, key, header, header.Kind.SendsValueToWatches() ? value : [], events);
+    }
 
     private void NotePartition(Space space, ReadOnlySpan<byte> key)
     {

@@ -196,6 +196,12 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
         return state.Write(space, key, header, value);
     }
 
+    public void Add(Space space, in NewRecords records)
+    {
+        using var access = Enter(records.Count * WriteWork, records.Bytes + (records.Count * StoredRecords.ElementOverhead));
+        state.Add(space, records);
+    }
+
     public void PrepareWrite(int bytes) => state.PrepareWrite(bytes);
 
     public bool Remove(Space space, ReadOnlySpan<byte> key)

@@ -139,6 +139,12 @@ internal sealed class StagedState(SlicedState state) : IGroupState
         return isNew;
     }
 
+    public void Add(Space space, in NewRecords records)
+    {
+        Invariant.That(!IsActive, "a transaction that is being prepared adds records together");
+        state.Add(space, records);
+    }
+
     public bool Remove(Space space, ReadOnlySpan<byte> key)
     {
         if (!IsActive)

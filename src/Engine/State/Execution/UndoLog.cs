@@ -64,6 +64,14 @@ internal sealed class UndoLog : IDisposable
         _saved.Add(new Saved(space, start, key.Length, length, captured, IsClear: false));
     }
 
+    /// <summary>Like <see cref="Remember"/>, for a key that is known to be absent.</summary>
+    public void RememberAbsent(Space space, ReadOnlySpan<byte> key)
+    {
+        var start = _bytes.Length;
+        _bytes.Write(key);
+        _saved.Add(new Saved(space, start, key.Length, 0, default, IsClear: false));
+    }
+
     /// <summary>Saves the removal of all records of a space, or of a range. Call it after the change.</summary>
     public void RememberClear(Action restore)
     {

@@ -20,6 +20,8 @@ internal sealed class UserKeys(CommandContext context, StagedState state, Comman
 {
     private Space _users = Keyspace.User;
 
+    public Space Users => _users;
+
     public void SelectPartition(uint partition) => _users = new Space(partition, Keyspace.User);
 
     /// <summary>
@@ -215,6 +217,10 @@ internal sealed class UserKeys(CommandContext context, StagedState state, Comman
 
         WriteStored(key, new RecordHeader(context.Revision, expireAt, kind), value);
     }
+
+    /// <summary>True if no guard, transaction or quota has to judge the writes of these new keys one by one.</summary>
+    public bool CanAdd(in NewRecords records) =>
+        context.Guards.Current.IsEmpty && !context.Tracker.IsActive && !context.Holds.Any && context.Quota.HasRoomFor(context.Partition, records);
 
     /// <summary>True if a prepared transaction holds the key. False for the transaction that is being prepared.</summary>
     public bool IsHeldByOther(ReadOnlySpan<byte> key) =>

@@ -149,6 +149,14 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
         return target.Keys.Count > count;
     }
 
+    public void Add(Space space, in NewRecords records)
+    {
+        if (_rangeRemovals is null && _store.TryAddRecords(FindWritten(space) ?? BeginWriting(space), records))
+            return;
+        for (var i = 0; i < records.Count; i++)
+            Write(space, records.KeyAt(i), records.HeaderAt(i), records.ValueAt(i));
+    }
+
     public void QueuePrefetch(Space space, ReadOnlySpan<byte> key, int valueLength)
     {
         if (GetSpace(space) is { } target)

@@ -59,6 +59,7 @@ public sealed class FasterStateStore : IStateStore
     private readonly RecordPrefetcher? _prefetcher;
     private readonly LogMemory _memory;
     private readonly LogWindow _window;
+    private readonly RecordAppender _appender;
     private readonly RecordChains _chains;
     private readonly KeyFiles _keyFiles;
     private readonly SnapshotTickets _tickets = new();
@@ -130,6 +131,7 @@ public sealed class FasterStateStore : IStateStore
 
         if (_chains.AreKept)
             Sweeper = new HashSweeper(this, new HashIndex(_kv, manifest.Keys));
+        _appender = new RecordAppender(_kv, _memory, options.PageBytes);
         Resident = new ResidentRecords(_kv.Log, _window.Addresses, _memory, _functions);
         KeySearch = new KeySearch(_kv.Log, _memory, _window.Addresses, _functions, _evicted);
         Copier = new RecordCopier(_kv.Log, _memory, _device, options.SegmentBytes);
@@ -206,7 +208,7 @@ public sealed class FasterStateStore : IStateStore
 
     /// <summary>Searches for records, written records, and descents of the present spaces' indexes so far.</summary>
     internal (long Reads, long Writes, long Descents) Steps =>
-        (Resident.Searches, _serial + Resident.Overwrites,
+        (Resident.Searches, _serial + Resident.Overwrites + _appender.Appended,
             _spaces.Values.Sum(space => space.Keys.Descents + space.Expiries.Descents));
 
     /// <summary>
@@ -487,6 +489,27 @@ public sealed class FasterStateStore : IStateStore
             _compactor.Replaced.Add(former);
         if (header.ExpireAt != 0)
             space.AddExpiry(header.ExpireAt, key, value.Length, header.Kind);
+    }
+
+    /// <summary>Like <see cref="IGroupState.Add"/>. False, without a change, if the records need single writes.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    internal bool TryAddRecords(StoreSpace space, in NewRecords records)
+    {
+        ThrowIfFailed();
+        // A checkpoint takes a session without writes for an empty store.
+        if (_chains.AreKept || _serial == 0)
+            return false;
+        Span<long> addresses = stackalloc long[NewRecords.MaxCount];
+        for (var i = 0; i < records.Count; i++)
+            _window.Addresses.Prefetch(AddressCache.HashOf(space.Incarnation, records.KeyAt(i)));
+        using var change = ChangeCount.Begin(ref space.Keys.Changes);
+        if (_appender.TryAppend(space.Incarnation, records, addresses) is not (> 0 and var bytes))
+            return false;
+        for (var i = 0; i < records.Count; i++)
+            Resident.OnMoved(space.Incarnation, records.KeyAt(i), addresses[i]);
+        space.Add(records, addresses, bytes);
+        _window.OnWritten();
+        return true;
     }
 
     /// <inheritdoc cref="IGroupState.PrepareWrite"/>

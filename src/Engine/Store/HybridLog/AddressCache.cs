@@ -86,6 +86,8 @@ internal sealed unsafe class AddressCache
         return BucketAt(hash & ((hash & mask) < buckets ? mask : mask >> 1));
     }
 
+    public void Prefetch(uint hash) => ProcessorCache.PrefetchLine(new ReadOnlySpan<byte>(BucketOf(hash), BucketBytes), 0);
+
     /// <summary>Enters the newest record of a key; 0 if the key was removed.</summary>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public void Set(uint hash, long address)

@@ -3,7 +3,7 @@ using System.Reflection;
 
 namespace RaftKv.Engine.Store.HybridLog;
 
-/// <summary>Reads and writes private fields of FASTER 2.6.5, so that the store needs no fork of it.</summary>
+/// <summary>Reaches the private members of FASTER 2.6.5, so that the store needs no fork of it.</summary>
 internal static class FasterInternals
 {
     private const string Faster = "FASTER.core";
@@ -16,6 +16,13 @@ internal static class FasterInternals
     /// <summary>Sets an instance field, also a read-only one.</summary>
     public static void Set(object of, string field, object value) =>
         (Find(of, field) ?? throw new MissingFieldException(of.GetType().Name, field)).SetValue(of, value);
+
+    /// <summary>Returns the method that takes bytes at the tail of a log, and returns their address.</summary>
+    [DynamicDependency(DynamicallyAccessedMemberTypes.PublicMethods, "FASTER.core.AllocatorBase`2", Faster)]
+    [UnconditionalSuppressMessage("Trimming", "IL2075", Justification = "The member is listed above.")]
+    public static Func<int, long> GetAllocation(object kv) =>
+        Get(kv, "hlog") is { } log && log.GetType().GetMethod("TryAllocate") is { } method
+            ? method.CreateDelegate<Func<int, long>>(log) : throw new MissingMethodException("AllocatorBase", "TryAllocate");
 
     /// <remarks>Native AOT keeps only the fields of the types that are listed here.</remarks>
     [DynamicDependency(Fields, typeof(FASTER.core.FasterBase))]

@@ -83,6 +83,17 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
         return old.Address;
     }
 
+    /// <summary>Adds new neighbouring keys, whose records take some bytes of one page.</summary>
+    public void Add(in NewRecords records, ReadOnlySpan<long> addresses, int logBytes)
+    {
+        Usage.Add(addresses[0], logBytes);
+        log.Add(addresses[0], logBytes);
+        DataBytes += records.Bytes;
+        _counts[(int)ValueKind.Bytes] += records.Count;
+        Keys.Add(records, addresses);
+        MeasureIndexes();
+    }
+
     public void Remove(ReadOnlySpan<byte> key)
     {
         if (Keys.Remove(key, out var old))

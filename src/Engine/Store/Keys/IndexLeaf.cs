@@ -455,11 +455,29 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     /// <summary>Drops the cells of removed keys, and changes the length of the prefix and the size of the array.</summary>
     private void Rebuild(int prefix, int size)
     {
+        if (prefix == _prefix && _firstCell + _cellBytes == _slab.Length && size != _slab.Length && Math.Max(size, _slab.Length) <= MaxSlab)
+        {
+            Resize(size);
+            return;
+        }
+
         var old = s_copy ??= new IndexLeaf(new byte[MaxSlab]);
         _slab.CopyTo(old._slab, 0);
         (old._prefix, old.Count) = (_prefix, Count);
         Reset(KeyAt(0, ref s_key)[..prefix], size);
         AppendAll(old, 0, old.Count);
+    }
+
+    /// <summary>Moves slots and cells to an array of another size, each as a whole.</summary>
+    private void Resize(int size)
+    {
+        var (old, slab, shift) = (_slab, SpareSlabs.Rent(size), size - _slab.Length);
+        old.AsSpan(0, SlotsEnd).CopyTo(slab);
+        old.AsSpan(_firstCell).CopyTo(slab.AsSpan(_firstCell + shift));
+        (_slab, _firstCell) = (slab, _firstCell + shift);
+        foreach (ref var slot in Slots)
+            slot += (ulong)shift;
+        SpareSlabs.Return(old);
     }
 
     private void Reset(ReadOnlySpan<byte> prefix, int size)

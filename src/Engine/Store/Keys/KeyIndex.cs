@@ -112,6 +112,25 @@ internal sealed class KeyIndex
         }
     }
 
+    /// <summary>Adds keys between which the index has none. Searches once for each leaf.</summary>
+    public void Add(in NewRecords records, ReadOnlySpan<long> addresses)
+    {
+        using var change = ChangeCount.Begin(ref _changes);
+        for (var next = 0; next < records.Count;)
+        {
+            Locate(records.KeyAt(next), out var position, out var found);
+            Invariant.That(!found, "a new key is in the index");
+            _unfinished++;
+            next += Add(WritableRoot(), new Place(_path, position, found), end: null, records, next, addresses);
+            _unfinished--;
+            if (next == records.Count)
+                return;
+            // This key splits its leaf, or belongs to the next one.
+            Set(records.KeyAt(next), new IndexEntry(addresses[next], records.ValueAt(next).Length), out _);
+            next++;
+        }
+    }
+
     /// <summary>Removes a key. Returns true and its entry if the key existed.</summary>
     public bool Remove(ReadOnlySpan<byte> key, out IndexEntry old)
     {
@@ -399,6 +418,29 @@ internal sealed class KeyIndex
             inner.Insert(index + 1, newSeparator!, newChild);
         right = inner.Count > IndexInner.MaxChildren ? inner.Split(_generation, out separator) : NoSplit(out separator);
         return outcome;
+    }
+
+    /// <summary>Inserts keys into one leaf while they fit and are below the node's end. Returns their number.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    private int Add(IndexNode node, Place place, byte[]? end, in NewRecords records, int first, ReadOnlySpan<long> addresses)
+    {
+        var added = 0;
+        if (node is IndexLeaf leaf)
+        {
+            for (var i = first; i < records.Count && (end is null || records.KeyAt(i).SequenceCompareTo(end) < 0)
+                && leaf.TryInsert(place.Position + added, records.KeyAt(i), new IndexEntry(addresses[i], records.ValueAt(i).Length)); i++)
+                added++;
+            return added;
+        }
+
+        var inner = (IndexInner)node;
+        var index = place.Child;
+        var bytes = inner.Children[index]!.Bytes;
+        var child = WritableChild(inner, index);
+        added = Add(child, place.Below, index + 1 < inner.Count ? inner.Separators[index] : end, records, first, addresses);
+        inner.AddBytes(child.Bytes - bytes);
+        inner.AddKeys(index, added, 0);
+        return added;
     }
 
     private static SetOutcome SetInLeaf(

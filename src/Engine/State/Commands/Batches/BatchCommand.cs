@@ -177,9 +177,18 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
         context.Reply.Write(ResultStatus.Ok);
         context.Reply.Buffer.WriteUInt32(CommandCount);
         var quota = context.TransactionQuota.TryBeginBatch(AllOrNothing) ? context.TransactionQuota : null;
-        for (var i = 0u; i < CommandCount; i++)
+        for (uint i = 0, nextLook = 0; i < CommandCount; i++)
         {
-            TryReadCommand(ref parts, out var kind, out var body);
+            while (i >= nextLook && CommandCount - i >= RecordWriter.MinAdded && context.MayWrite)
+            {
+                var applied = AscendingPuts.Apply(context, ref parts, out var examined);
+                (i, nextLook) = (i + applied, applied == 0 ? i + examined : 0);
+                if (context.Meter.IsExceeded)
+                    return;
+            }
+
+            if (!TryReadCommand(ref parts, out var kind, out var body))
+                break;
             if (!context.Meter.CountAccess())
                 return;
             var own = context.Reply.Buffer.Length;
