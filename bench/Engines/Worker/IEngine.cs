@@ -17,6 +17,13 @@ internal interface IEngine : IDisposable
     /// <summary>Writes the records with these ids in one atomic batch.</summary>
     ValueTask LoadAsync(long[] ids);
 
+    /// <summary>Writes the records of all batches. Each batch is synced, but the next one need not wait for that.</summary>
+    async Task LoadAllAsync(IEnumerable<long[]> batches)
+    {
+        foreach (var batch in batches)
+            await LoadAsync(batch);
+    }
+
     /// <summary>Replaces a value with <see cref="Records.Changed"/> of it, atomically.</summary>
     ValueTask UpdateAsync(byte[] key);
 

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using RaftKv.Hosting;
 
 namespace RaftKv.Bench.Engines.Worker;
@@ -50,6 +51,19 @@ internal sealed class RaftKvEngine : IEngine
         await _tenant.BatchAsync(batch);
     }
 
+    public async Task LoadAllAsync(IEnumerable<long[]> batches)
+    {
+        // Version 0.5 lacks the method.
+        if (typeof(Tenant).GetMember(nameof(Tenant.LoadAsync)).Length > 0)
+        {
+            await LoadInBulkAsync(batches);
+            return;
+        }
+
+        foreach (var batch in batches)
+            await LoadAsync(batch);
+    }
+
     public async ValueTask UpdateAsync(byte[] key) => await _tenant.TransactAsync(async transaction =>
     {
         var entry = await transaction.GetAsync(key) ?? throw new InvalidDataException($"key {Records.IdOf(key)} is absent");
@@ -86,4 +100,19 @@ internal sealed class RaftKvEngine : IEngine
     }
 
     public void Dispose() => _node.DisposeAsync().AsTask().Wait();
+
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    private Task<long> LoadInBulkAsync(IEnumerable<long[]> batches)
+    {
+        return _tenant.LoadAsync(ListAsync());
+
+        async IAsyncEnumerable<KeyValuePair<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>>> ListAsync()
+        {
+            foreach (var batch in batches)
+            {
+                foreach (var id in batch)
+                    yield return new(Records.Key(id), Records.Value(id));
+            }
+        }
+    }
 }

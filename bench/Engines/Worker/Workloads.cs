@@ -32,11 +32,8 @@ internal sealed class Workloads(IEngine engine, int keys)
 
     private static bool IsAmong(int percent) => Random.Shared.Next(100) < percent;
 
-    private double Load(IEnumerable<int> numbers) => keys * Repeat(TimeSpan.Zero, async () =>
-    {
-        foreach (var batch in numbers.Select(number => number * Records.Gap).Chunk(BatchKeys))
-            await engine.LoadAsync(batch);
-    });
+    private double Load(IEnumerable<int> numbers) =>
+        keys * Repeat(TimeSpan.Zero, () => new(engine.LoadAllAsync(numbers.Select(number => number * Records.Gap).Chunk(BatchKeys))));
 
     private double Repeat(TimeSpan duration, Func<ValueTask> call, int callers = 1) => CallRate.Measure(duration, call, callers, engine.IsBlocking);
 

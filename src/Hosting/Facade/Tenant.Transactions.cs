@@ -77,6 +77,36 @@ public sealed partial class Tenant
         Client.BatchAsync(batch, options, cancellationToken);
 
     /// <summary>
+    /// Writes any number of values, and returns their number when all are durable. The load is not atomic. It is quickest for new keys in
+    /// ascending order, and waits for the tenant's quota of operations. If a key occurs twice, its last value wins.
+    /// </summary>
+    /// <param name="entries">Keys and values. Each entry is copied before the next one is read.</param>
+    /// <param name="options">Timeout of each write, which has up to 1,000 entries.</param>
+    /// <param name="cancellationToken">Ends the load. Writes under way can still take effect.</param>
+    /// <exception cref="PartialLoadException">The load has stopped after it had begun to write. After other errors, nothing was changed.</exception>
+    public Task<long> LoadAsync(
+        IAsyncEnumerable<KeyValuePair<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>>> entries,
+        RequestOptions options = default,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(entries);
+        TenantChecks.NoLock(options);
+        return BulkLoad.RunAsync(Client, entries, options, cancellationToken);
+    }
+
+    /// <inheritdoc cref="LoadAsync(IAsyncEnumerable{KeyValuePair{ReadOnlyMemory{byte}, ReadOnlyMemory{byte}}}, RequestOptions, CancellationToken)"/>
+    public Task<long> LoadAsync(
+        IAsyncEnumerable<KeyValuePair<string, string>> entries, RequestOptions options = default, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(entries);
+        return LoadAsync(
+            entries.Select(static entry => new KeyValuePair<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>>(
+                StrictText.Encode(entry.Key, nameof(entries)), StrictText.Encode(entry.Value, nameof(entries)))),
+            options,
+            cancellationToken);
+    }
+
+    /// <summary>
     /// Applies a batch if all its conditions hold, and another batch if not. Returns the results of all writes and reads.
     /// The choice and all operations of the batch are atomic.
     /// </summary>

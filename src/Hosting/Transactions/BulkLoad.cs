@@ -1,0 +1,115 @@
+using System.Runtime.InteropServices;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting.Transactions;
+
+/// <summary>
+/// Writes any number of entries in steps. A step has one batch for each partition, so it needs no two-phase commit. The next step is filled
+/// while earlier ones are under way.
+/// </summary>
+/// <remarks>Invariant: two batches with the same key are never under way together, so the last value of a key wins (<c>LoadTests</c>).</remarks>
+internal sealed class BulkLoad(TenantClient client, RequestOptions options, CancellationToken cancellationToken) : IDisposable
+{
+    private const int StepKeys = 1000, StepBytes = 512 << 10;
+
+    /// <summary>One step is applied, one is written to the log, and one waits.</summary>
+    private const int MaxSentSteps = 3;
+
+    private readonly Queue<(Task Written, int Keys)> _sent = [];
+    private readonly Dictionary<uint, TenantBatch> _batches = [];
+
+    // A key stays with its batch even if its partition is split during the step.
+    private readonly Dictionary<ulong, TenantBatch> _batchesByHash = [];
+    private readonly List<byte> _greatestKey = [];
+    private bool _isAscending = true, _hasSent;
+    private int _keys;
+    private long _bytes, _loaded;
+
+    public static async Task<long> RunAsync(
+        TenantClient client, IAsyncEnumerable<KeyValuePair<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>>> entries, RequestOptions options,
+        CancellationToken cancellationToken)
+    {
+        using var load = new BulkLoad(client, options, cancellationToken);
+        try
+        {
+            await foreach (var (key, value) in entries.WithCancellation(cancellationToken).ConfigureAwait(false))
+            {
+                if (load._keys == StepKeys || (load._keys > 0 && load._bytes + key.Length + value.Length > StepBytes))
+                    await load.SendStepAsync().ConfigureAwait(false);
+                load.Add(key, value);
+            }
+
+            await load.SendStepAsync().ConfigureAwait(false);
+            await load.AwaitStepsAsync(left: 0).ConfigureAwait(false);
+            return load._loaded;
+        }
+        catch (Exception e) when (load._hasSent)
+        {
+            // A write that is still under way could overwrite one of the caller's next load.
+            await Task.WhenAll(load._sent.Select(step => step.Written)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (e is OperationCanceledException && cancellationToken.IsCancellationRequested)
+                throw;
+            throw new PartialLoadException(load._loaded + load._sent.TakeWhile(s => s.Written.IsCompletedSuccessfully).Sum(s => s.Keys), e);
+        }
+    }
+
+    public void Dispose()
+    {
+        foreach (var batch in _batches.Values)
+            batch.Dispose();
+    }
+
+    private void Add(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value)
+    {
+        var hash = client.Keys.HashOf(key.Span);
+        if (!_batchesByHash.TryGetValue(hash, out var batch))
+        {
+            var partition = client.Keys.RouteOf(hash).Partition;
+            if (!_batches.TryGetValue(partition, out batch))
+                _batches[partition] = batch = client.CreateBatch();
+            _batchesByHash[hash] = batch;
+        }
+
+        batch.Put(key, value);
+        _keys++;
+        _bytes += key.Length + value.Length;
+        if (key.Span.SequenceCompareTo(CollectionsMarshal.AsSpan(_greatestKey)) <= 0)
+        {
+            _isAscending = false;
+            return;
+        }
+
+        _greatestKey.Clear();
+        _greatestKey.AddRange(key.Span);
+    }
+
+    private async ValueTask SendStepAsync()
+    {
+        cancellationToken.ThrowIfCancellationRequested();
+        await AwaitStepsAsync(left: _isAscending && _bytes <= StepBytes ? MaxSentSteps - 1 : 0).ConfigureAwait(false);
+        _sent.Enqueue((Task.WhenAll([.. _batches.Values.Select(WriteAsync)]), _keys));
+        _hasSent |= _keys > 0;
+        _batches.Clear();
+        _batchesByHash.Clear();
+        (_keys, _bytes, _isAscending) = (0, 0, true);
+    }
+
+    /// <summary>A failed step stays in the queue.</summary>
+    private async ValueTask AwaitStepsAsync(int left)
+    {
+        while (_sent.Count > left || (_sent.Count > 0 && _sent.Peek().Written.IsCompleted))
+        {
+            await _sent.Peek().Written.ConfigureAwait(false);
+            _loaded += _sent.Dequeue().Keys;
+        }
+    }
+
+    private async Task WriteAsync(TenantBatch batch)
+    {
+        using (batch)
+        {
+            await client.SendPageAsync(isLater: true, () => client.BatchAsync(batch, options, cancellationToken), options.Timeout, cancellationToken)
+                .ConfigureAwait(false);
+        }
+    }
+}
