@@ -282,7 +282,8 @@ internal sealed class MemoryGroupState(uint group) : IGroupState
             if (_next == records.Count)
                 return false;
             var (space, key, record) = records[_next++];
-            var start = BeginRecord(into, space, key);
+            var start = BeginRecord(into, space);
+            into.Write(key);
             into.Write(record.Value);
             CompleteRecord(into, start, key.Length, record.Header);
             return true;

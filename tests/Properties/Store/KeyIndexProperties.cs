@@ -55,7 +55,7 @@ public class KeyIndexProperties
                 removed.ForEach(gone => model.Remove(gone));
             }
             if (random.Chance(5))
-                frozen.Add((index.Freeze(), model.ToList()));
+                frozen.Add((new KeyIndex.Cursor(index.FreezeRoot()), model.ToList()));
             if (random.Chance(20))
                 Probe(index, model, random, universe, longKeys);
         }

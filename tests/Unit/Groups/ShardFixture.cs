@@ -39,8 +39,9 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
         int members = 1, long quiesceAfter = 0, long retainedLogBytes = 64 << 20, long electionTimeout = 300_000_000, ILogger? logger = null,
         long maxKeptCutBytes = 1 << 30, int sliceWork = 1024, long longCommandBytes = 0, long largeWriteBytes = 0,
         IReadOnlyDictionary<string, Engine.State.Execution.CustomCode>? commands = null, long memoryBytes = long.MaxValue,
-        long? minCheckpointCost = null)
+        long? minCheckpointCost = null, IStateStore? store = null)
     {
+        Store = new FaultyStore(store);
         var configuration = new NodeConfiguration
         {
             Self = 1,
@@ -72,7 +73,7 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
 
     public Replica Replica { get; }
 
-    public FaultyStore Store { get; } = new();
+    public FaultyStore Store { get; }
 
     /// <summary>The members of the cluster from the next turn on.</summary>
     public Membership Members { get; set; }
@@ -446,9 +447,9 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
     }
 
     /// <summary>A store with a disk that can be full.</summary>
-    internal sealed class FaultyStore : IStateStore
+    internal sealed class FaultyStore(IStateStore? inner = null) : IStateStore
     {
-        private readonly MemoryStateStore _store = new();
+        private readonly IStateStore _store = inner ?? new MemoryStateStore();
 
         public bool IsDiskFull { get; set; }
 

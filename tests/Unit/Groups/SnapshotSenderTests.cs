@@ -2,6 +2,8 @@ using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
 using RaftKv.Engine.State;
+using RaftKv.Engine.Store;
+using RaftKv.Tests.Unit.Store;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
@@ -87,6 +89,40 @@ public sealed class SnapshotSenderTests
         for (var i = 0; i < 100; i++)
             Acknowledge(node);
         Assert.Equal(0, node.Store.State!.Snapshots);
+    }
+
+    /// <summary>The heap has room for a third of the index beside the data, as on a full server with the default budget.</summary>
+    [Fact]
+    public void A_nearly_full_leader_finishes_a_snapshot_while_writes_replace_all_leaves_of_its_index()
+    {
+        const int Keys = 30_000;
+        using var disk = new StoreFixture();
+        for (var i = 0; i < Keys; i++)
+            disk.Group.Write(Keyspace.User, StoreFixture.Key(i), new RecordHeader(1, 0), [1]);
+        using var node = new ShardFixture(members: 3, retainedLogBytes: 0, memoryBytes: disk.Store.IndexBytes / 3 * 4, store: disk.Store);
+        node.Store.MeasureIndexes = () => disk.Store.IndexBytes;
+        Lead(node);
+        BeginSnapshot(node);
+        for (var i = 0; i < Keys; i += 100)
+        {
+            node.Delete($"key-{i:D8}");
+            Acknowledge(node);
+            node.Store.FrozenIndexBytes = disk.Store.FrozenIndexBytes;
+        }
+
+        for (var i = 0; i < 100; i++)
+            Acknowledge(node);
+        Assert.Equal((Keys - (Keys / 100), 1), (disk.Group.Count(Keyspace.User), node.Store.State!.Snapshots));
+        var last = default(SnapshotChunk);
+        while (TakeChunks(node) is [.., var chunk])
+        {
+            last = chunk;
+            var received = chunk.Offset + chunk.Data.Length;
+            node.Hear(new SnapshotAcknowledged { From = 3, To = 1, Term = chunk.Term, SnapshotId = chunk.SnapshotId, NextOffset = received });
+            node.Run(10);
+        }
+
+        Assert.True(last?.IsLast);
     }
 
     /// <summary>During a rolling upgrade, the leader's program knows later versions than the follower's.</summary>

@@ -184,14 +184,14 @@ public sealed class IndexMemoryTests
     }
 
     [Fact]
-    public void The_store_counts_the_leaves_that_only_a_snapshot_needs()
+    public void The_store_counts_the_leaves_that_only_a_frozen_state_needs()
     {
         using var fixture = new StoreFixture();
         for (var i = 0; i < 5_000; i++)
             fixture.Put(i, [1]);
-        using (fixture.Group.OpenSnapshot())
+        using (fixture.Group.Freeze())
         {
-            var second = fixture.Group.OpenSnapshot();
+            var second = fixture.Group.Freeze();
             Assert.Equal(0, fixture.Store.FrozenIndexBytes);
             for (var i = 0; i < 2_500; i += 100)
                 fixture.Put(i, [2]);

@@ -125,7 +125,7 @@ public sealed class RangeRemovalTests
         var model = Enumerable.Range(0, 20_000).ToList();
         foreach (var key in model)
             index.Set(LongKey(key), new IndexEntry(8, key), out _);
-        var frozen = index.Freeze();
+        var frozen = new KeyIndex.Cursor(index.FreezeRoot());
         while (model.Count > 0)
         {
             var first = random.Next(model.Count);

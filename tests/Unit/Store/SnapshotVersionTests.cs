@@ -136,7 +136,8 @@ public class SnapshotVersionTests
         {
             if (_hasEnded)
                 return false;
-            var start = BeginRecord(into, new Space(0, Keyspace.User), "k"u8);
+            var start = BeginRecord(into, new Space(0, Keyspace.User));
+            into.Write("k"u8);
             into.Write("v"u8);
             CompleteRecord(into, start, 1, Header);
             _hasEnded = true;

@@ -19,20 +19,14 @@ internal sealed class EvictedRecords(HybridLogDevice device)
 
     /// <summary>Reads a record, and appends its value unless <paramref name="value"/> is null.</summary>
     /// <param name="canWait">False to return false, and append nothing, unless the system's page cache has the intact record.</param>
-    public bool TryRead(long address, bool canWait, PooledBuffer? value, out RecordHeader header)
+    public bool TryRead(long address, bool canWait, PooledBuffer? value, out RecordHeader header) =>
+        TryRead(address, canWait, key: null, value, out _, out header);
+
+    /// <summary>Appends the key and the value of a record.</summary>
+    public RecordHeader ReadWithKey(long address, PooledBuffer into, out int keyLength)
     {
-        using var read = _reads.Enter();
-        try
-        {
-            ObjectDisposedException.ThrowIf(!read.IsAdmitted, typeof(IStateStore));
-            device.ThrowIfFailed();
-            return new Cursor(device, canWait, stackalloc byte[BlockSize]).TryReadRecord(address, value, out header);
-        }
-        catch (StoreDamagedException damage) when (device.Failure is null)
-        {
-            device.ReportDamage(address, address + 1);
-            throw new UnreadableRecordException(damage.Message, damage);
-        }
+        TryRead(address, canWait: true, into, into, out keyLength, out var header);
+        return header;
     }
 
     /// <summary>Reads a record of a few blocks from the page cache, with one call. Otherwise it returns false, and appends nothing.</summary>
@@ -55,29 +49,53 @@ internal sealed class EvictedRecords(HybridLogDevice device)
     /// <summary>Waits for the current reads.</summary>
     public void Close() => _reads.Close();
 
+    private bool TryRead(long address, bool canWait, PooledBuffer? key, PooledBuffer? value, out int keyLength, out RecordHeader header)
+    {
+        using var read = _reads.Enter();
+        try
+        {
+            ObjectDisposedException.ThrowIf(!read.IsAdmitted, typeof(IStateStore));
+            device.ThrowIfFailed();
+            return new Cursor(device, canWait, stackalloc byte[BlockSize]).TryReadRecord(address, key, value, out keyLength, out header);
+        }
+        catch (StoreDamagedException damage) when (device.Failure is null)
+        {
+            device.ReportDamage(address, address + 1);
+            throw new UnreadableRecordException(damage.Message, damage);
+        }
+    }
+
     /// <summary>Keeps the last block, which usually has the whole record.</summary>
     private ref struct Cursor(HybridLogDevice device, bool canWait, Span<byte> block)
     {
         private readonly Span<byte> _block = block;
         private long _blockAddress = -1;
 
-        public bool TryReadRecord(long address, PooledBuffer? value, out RecordHeader header)
+        public bool TryReadRecord(long address, PooledBuffer? key, PooledBuffer? value, out int keyLength, out RecordHeader header)
         {
-            header = default;
+            (keyLength, header) = (0, default);
             Span<byte> head = stackalloc byte[sizeof(int) + RecordHeader.Size];
             if (!TryCopy(address + Word, head[..sizeof(int)]))
                 return false;
-            var valueAddress = address + Word + ((sizeof(int) + MemoryMarshal.Read<int>(head) + Word - 1) & -Word);
-            if (!TryCopy(valueAddress, head))
+            keyLength = MemoryMarshal.Read<int>(head) - Incarnation.Size;
+            Invariant.That(keyLength >= 0, $"no key at {address} of the store's log");
+            var keyAddress = address + Word + sizeof(int) + Incarnation.Size;
+            var valueAddress = (keyAddress + keyLength + Word - 1) & -Word;
+            if (!TryAppend(keyAddress, keyLength, key) || !TryCopy(valueAddress, head))
                 return false;
             var length = MemoryMarshal.Read<int>(head) - RecordHeader.Size;
             Invariant.That(length >= 0, $"no record at {address} of the store's log");
             header = RecordHeader.Read(head[sizeof(int)..]);
-            if (value is null || length == 0)
+            return TryAppend(valueAddress + head.Length, length, value);
+        }
+
+        private bool TryAppend(long address, int length, PooledBuffer? into)
+        {
+            if (into is null || length == 0)
                 return true;
-            if (!TryCopy(valueAddress + head.Length, value.GetSpan(length)[..length]))
+            if (!TryCopy(address, into.GetSpan(length)[..length]))
                 return false;
-            value.Advance(length);
+            into.Advance(length);
             return true;
         }
 

@@ -5,12 +5,12 @@ using RaftKv.Engine.Store.Snapshots;
 namespace RaftKv.Engine.Store.Faster;
 
 /// <summary>
-/// Reads a snapshot of a group. It has frozen copies of the key indexes, which contain the records' addresses. The
+/// Reads a snapshot of a group. It has the records' addresses in key order, and takes the keys from the records. The
 /// records stay in the log and are not copied: opening a snapshot makes the log read-only up to its tail, and
 /// compaction does not truncate the log while an older snapshot is open.
 /// </summary>
 internal sealed class FasterSnapshotReader(
-    AppliedPosition position, int level, FasterStateStore store, long ticket, IReadOnlyList<(Space Name, KeyIndex.Cursor Keys)> spaces)
+    AppliedPosition position, int level, FasterStateStore store, long ticket, IReadOnlyList<(Space Name, FrozenAddresses Addresses)> spaces)
     : SnapshotEncoder(position, SnapshotVersions.Known.VersionAt(level))
 {
     private int _space;
@@ -21,21 +21,28 @@ internal sealed class FasterSnapshotReader(
         if (_disposed)
             return;
         _disposed = true;
+        foreach (var (_, addresses) in spaces)
+            addresses.Dispose();
         store.CloseSnapshot(ticket);
+    }
+
+    protected override void BeginChunk()
+    {
+        for (var i = _space; i < spaces.Count; i++)
+            spaces[i].Addresses.PackIfDropped();
     }
 
     protected override bool AppendNext(PooledBuffer into)
     {
         ObjectDisposedException.ThrowIf(_disposed, this);
-        while (_space < spaces.Count && !spaces[_space].Keys.IsValid)
+        var address = 0L;
+        while (_space < spaces.Count && !spaces[_space].Addresses.TryReadNext(out address))
             _space++;
         if (_space == spaces.Count)
             return false;
-        var (space, keys) = spaces[_space];
-        var start = BeginRecord(into, space, keys.Key);
-        var header = store.ReadAt(keys.Entry.Address, into);
-        CompleteRecord(into, start, keys.Key.Length, header);
-        keys.Next();
+        var start = BeginRecord(into, spaces[_space].Name);
+        var header = store.ReadWithKeyAt(address, into, out var keyLength);
+        CompleteRecord(into, start, keyLength, header);
         return true;
     }
 }

@@ -429,6 +429,7 @@ public sealed class FasterStateStore : IStateStore
         _spaces.Remove(space.Incarnation);
         _usage.Remove(space.Usage);
         space.Usage.CopiedIndexBytes += space.Usage.IndexBytes;
+        space.Keys.OnDropped();
     }
 
     /// <summary>Measures the free disk space.</summary>
@@ -616,6 +617,13 @@ public sealed class FasterStateStore : IStateStore
         return KeySearch.ReadAt(address, value);
     }
 
+    /// <inheritdoc cref="KeySearch.ReadWithKeyAt"/>
+    internal RecordHeader ReadWithKeyAt(long address, PooledBuffer into, out int keyLength)
+    {
+        ThrowIfFailed();
+        return KeySearch.ReadWithKeyAt(address, into, out keyLength);
+    }
+
     /// <summary>Runs a step of compaction between two entries.</summary>
     internal void OnEntryApplied()
     {
@@ -642,8 +650,10 @@ public sealed class FasterStateStore : IStateStore
         // From now on, no record below the tail is overwritten in place.
         // This starts a flush but does not wait for it.
         _kv.Log.ShiftReadOnlyAddress(_kv.Log.TailAddress, wait: false);
-        var found = spaces.ToList();
-        return new FasterSnapshotReader(position, level, this, OpenTicket(found), found.ConvertAll(space => (space.Name, space.Keys.Freeze())));
+        var found = spaces.Select(space => (space.Name, Addresses: space.Keys.FreezeAddresses())).ToList();
+        var ticket = _tickets.Open();
+        _frozen.Add(ticket, found.ConvertAll(space => space.Addresses));
+        return new FasterSnapshotReader(position, level, this, ticket, found);
     }
 
     /// <summary>Returns the current state of some spaces, which never changes.</summary>

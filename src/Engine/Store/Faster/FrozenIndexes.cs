@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using RaftKv.Engine.Store.HybridLog;
+using RaftKv.Engine.Store.Keys;
 
 namespace RaftKv.Engine.Store.Faster;
 
@@ -7,9 +8,12 @@ namespace RaftKv.Engine.Store.Faster;
 internal sealed class FrozenIndexes
 {
     private readonly ConcurrentDictionary<long, List<(LogUsage Usage, long CopiedBefore, long Bytes)>> _open = new(concurrencyLevel: 1, capacity: 1);
+    private readonly ConcurrentDictionary<long, List<FrozenAddresses>> _snapshots = new(concurrencyLevel: 1, capacity: 1);
 
-    /// <summary>A node that several of them share counts once.</summary>
-    public long Bytes => _open.IsEmpty ? 0 : _open.SelectMany(open => open.Value)
+    public long Bytes => StateBytes + (_snapshots.IsEmpty ? 0 : _snapshots.SelectMany(open => open.Value).Sum(addresses => addresses.Bytes));
+
+    /// <summary>A node that several frozen states share counts once.</summary>
+    private long StateBytes => _open.IsEmpty ? 0 : _open.SelectMany(open => open.Value)
         .Where(index => index.Usage.CopiedIndexBytes > index.CopiedBefore)
         .GroupBy(index => index.Usage)
         .Sum(space => Math.Min(space.Sum(index => index.Bytes), space.Key.CopiedIndexBytes - space.Min(index => index.CopiedBefore)));
@@ -17,5 +21,11 @@ internal sealed class FrozenIndexes
     public void Add(long ticket, List<StoreSpace> spaces) =>
         _open[ticket] = spaces.ConvertAll(space => (space.Usage, space.Usage.CopiedIndexBytes, space.Usage.IndexBytes));
 
-    public void Remove(long ticket) => _open.TryRemove(ticket, out _);
+    public void Add(long ticket, List<FrozenAddresses> snapshot) => _snapshots[ticket] = snapshot;
+
+    public void Remove(long ticket)
+    {
+        _open.TryRemove(ticket, out _);
+        _snapshots.TryRemove(ticket, out _);
+    }
 }

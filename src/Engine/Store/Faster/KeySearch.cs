@@ -94,6 +94,25 @@ internal sealed class KeySearch(
         return header;
     }
 
+    /// <summary>Appends the key and the value of a record that is neither overwritten nor freed meanwhile.</summary>
+    public RecordHeader ReadWithKeyAt(long address, PooledBuffer into, out int keyLength)
+    {
+        using var read = _reads.Enter();
+        ObjectDisposedException.ThrowIf(!read.IsAdmitted, typeof(IStateStore));
+        using (memory.Protect())
+        {
+            if (address >= log.HeadAddress)
+            {
+                var key = memory.KeyAt(address);
+                keyLength = key.Length;
+                into.Write(key);
+                return Copy(memory.StoredValueAt(address), into);
+            }
+        }
+
+        return evicted.ReadWithKey(address, into, out keyLength);
+    }
+
     /// <summary>Waits for the current reads of the pages.</summary>
     public void Close() => _reads.Close();
 

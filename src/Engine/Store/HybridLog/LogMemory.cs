@@ -71,6 +71,13 @@ internal sealed unsafe class LogMemory : IObserver<IFasterScanIterator<SpanByte,
         return Incarnation.Read(stored).Number == space.Number && stored[Incarnation.Size..].SequenceEqual(key);
     }
 
+    /// <summary>Returns the key of a record in the pages, without its incarnation.</summary>
+    public ReadOnlySpan<byte> KeyAt(long address)
+    {
+        var record = PointerTo(address);
+        return new ReadOnlySpan<byte>(record + KeyOffset, *(int*)(record + Word))[Incarnation.Size..];
+    }
+
     /// <summary>Returns the header and the value of a record in the pages.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public Span<byte> StoredValueAt(long address)

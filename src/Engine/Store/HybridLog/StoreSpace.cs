@@ -14,7 +14,7 @@ namespace RaftKv.Engine.Store.HybridLog;
 internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name, LogUsage log)
 {
     /// <summary>Memory of a space without its keys. A node can have thousands with one key each.</summary>
-    public const long OwnBytes = 1264;
+    public const long OwnBytes = 1280;
 
     // A buffer for each space would keep the length of its longest key, which no budget counts.
     [ThreadStatic]

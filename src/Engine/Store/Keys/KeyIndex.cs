@@ -6,7 +6,7 @@ namespace RaftKv.Engine.Store.Keys;
 /// <summary>
 /// An ordered map from keys to <see cref="IndexEntry"/>: a B+tree. A 16-byte key takes 15 to 26 bytes in a full leaf, depending on
 /// its neighbours. Inner nodes count the keys and elements below them, so a position is found in O(log n).
-/// Used by one thread. <see cref="Freeze"/> returns a snapshot in O(1), which any thread can read: later changes copy the nodes.
+/// Used by one thread. <see cref="FreezeRoot"/> returns a snapshot in O(1), which any thread can read: later changes copy the nodes.
 /// </summary>
 /// <remarks>
 /// Invariant: nodes of an older generation never change (KeyIndexProperties).
@@ -32,6 +32,9 @@ internal sealed class KeyIndex
     // The leaf of the last search for an element, and the position of its first element. Null after a change.
     private IndexLeaf? _recentLeaf;
     private long _recentFirst;
+
+    // The results of FreezeAddresses that may not have ended. Null until the first one.
+    private List<FrozenAddresses>? _frozenAddresses;
 
     /// <inheritdoc cref="IndexNode.Elements"/>
     public long Elements => _root.Elements;
@@ -158,6 +161,8 @@ internal sealed class KeyIndex
         _unfinished--;
         while (_root is IndexInner { Count: 1 } inner)
             _root = inner.Children[0]!;
+        foreach (var leaf in removed)
+            OnReplaced(leaf);
         return removed;
     }
 
@@ -288,15 +293,24 @@ internal sealed class KeyIndex
         return count + (2 * slot <= leaf.Count ? leaf.CountElements(0, slot) : leaf.Elements - leaf.CountElements(slot, leaf.Count));
     }
 
-    /// <summary>Returns a snapshot of the index, as a cursor at its first key. The snapshot never changes.</summary>
-    public Cursor Freeze() => new(FreezeRoot());
-
     /// <summary>Returns a snapshot of the index. It never changes, and shares unchanged nodes with later snapshots.</summary>
     public IndexNode FreezeRoot()
     {
         _generation++;
         return _root;
     }
+
+    /// <summary>Returns a snapshot of the addresses alone. Later changes cost it less memory than they cost a snapshot of the keys.</summary>
+    public FrozenAddresses FreezeAddresses()
+    {
+        var addresses = new FrozenAddresses(FreezeRoot());
+        (_frozenAddresses ??= []).RemoveAll(static frozen => frozen.IsEnded);
+        _frozenAddresses.Add(addresses);
+        return addresses;
+    }
+
+    /// <summary>Call it when the index is no longer used, and its memory no longer counted.</summary>
+    public void OnDropped() => _frozenAddresses?.ForEach(static frozen => frozen.OnIndexDropped());
 
     /// <summary>Returns the memory that a snapshot of this index still shares with it. Visits only changed nodes and their children.</summary>
     public long BytesSharedWith(IndexNode snapshot) => BytesUpTo(_root, snapshot.Generation);
@@ -380,7 +394,18 @@ internal sealed class KeyIndex
     private IndexNode Copy(IndexNode node)
     {
         CopiedBytes += node is IndexLeaf ? node.Bytes : IndexInner.ObjectBytes;
+        if (node is IndexLeaf leaf)
+            OnReplaced(leaf);
         return node.Clone(_generation);
+    }
+
+    private void OnReplaced(IndexLeaf leaf)
+    {
+        if (_frozenAddresses is null)
+            return;
+        foreach (var frozen in _frozenAddresses)
+            frozen.OnReplaced(leaf);
+        _frozenAddresses.RemoveAll(static frozen => frozen.IsEnded);
     }
 
     /// <summary>Returns the memory of the nodes up to a generation. No node is of a later generation than its parent.</summary>
@@ -563,7 +588,11 @@ internal sealed class KeyIndex
             if (!parent.Children[left]!.CanMerge(parent.Children[left + 1]!))
                 continue;
             if (parent.Children[left + 1] is IndexLeaf right && right.Generation != _generation)
+            {
                 CopiedBytes += right.Bytes;
+                OnReplaced(right);
+            }
+
             WritableChild(parent, left).Merge(parent.Separators[left]!, parent.Children[left + 1]!);
             parent.RemoveChild(left + 1);
             return;

@@ -18,6 +18,7 @@ internal abstract class SnapshotEncoder(AppliedPosition position, int version) :
     {
         if (_ended)
             return false;
+        BeginChunk();
         var start = into.Length;
         into.SetLength(start + SnapshotFormat.FrameHeader + SnapshotFormat.BodyHeader);
         var more = true;
@@ -32,27 +33,31 @@ internal abstract class SnapshotEncoder(AppliedPosition position, int version) :
 
     public abstract void Dispose();
 
+    /// <summary>Called before the records of each chunk.</summary>
+    protected virtual void BeginChunk()
+    {
+    }
+
     /// <summary>Appends the next record in order. False at the end.</summary>
     protected abstract bool AppendNext(PooledBuffer into);
 
-    /// <summary>Appends a record's header and key. The caller then appends the value and calls <see cref="CompleteRecord"/>.</summary>
+    /// <summary>Appends a record's header. The caller then appends the key and the value, and calls <see cref="CompleteRecord"/>.</summary>
     /// <returns>Offset of the record.</returns>
-    protected static int BeginRecord(PooledBuffer into, Space space, ReadOnlySpan<byte> key)
+    protected static int BeginRecord(PooledBuffer into, Space space)
     {
         var start = into.Length;
         into.SetLength(start + SnapshotFormat.RecordHeaderSize);
         var head = into.WritableSpan[start..];
         BinaryPrimitives.WriteUInt32LittleEndian(head, space.Partition);
         head[4] = (byte)space.Keyspace;
-        BinaryPrimitives.WriteInt32LittleEndian(head[5..], key.Length);
-        into.Write(key);
         return start;
     }
 
-    /// <summary>Writes the header and the length of the value after the value was appended.</summary>
+    /// <summary>Writes the header and the lengths after the key and the value were appended.</summary>
     protected static void CompleteRecord(PooledBuffer into, int start, int keyLength, RecordHeader header)
     {
         var head = into.WritableSpan[start..];
+        BinaryPrimitives.WriteInt32LittleEndian(head[5..], keyLength);
         BinaryPrimitives.WriteInt32LittleEndian(head[9..], head.Length - SnapshotFormat.RecordHeaderSize - keyLength);
         header.Write(head[13..]);
     }
