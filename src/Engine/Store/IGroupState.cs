@@ -227,6 +227,9 @@ public interface IGroupState
     /// <summary>Returns the memory that the keys of a space take. Differs between replicas.</summary>
     long IndexBytesOf(Space space) => 64 * Count(space);
 
+    /// <summary>Returns the memory that a program below <see cref="StateSize.RealIndexLevel"/> counts for the keys of a space.</summary>
+    long LegacyIndexBytesOf(Space space) => IndexBytesOf(space);
+
     /// <summary>Partitions with records, in ascending order.</summary>
     IReadOnlyList<uint> Partitions { get; }
 

@@ -160,6 +160,10 @@ public class InterposedState(IGroupState state) : IGroupState
 
     public long DataBytes(Space space) => state.DataBytes(space);
 
+    public long IndexBytesOf(Space space) => state.IndexBytesOf(space);
+
+    public long LegacyIndexBytesOf(Space space) => state.LegacyIndexBytesOf(space);
+
     public int GetValueLength(Space space, ReadOnlySpan<byte> key) => state.GetValueLength(space, key);
 
     public bool TryGetListed(Space space, ReadOnlySpan<byte> key, out ListedKey listed)

@@ -138,6 +138,34 @@ public sealed class SnapshotSenderTests
         Assert.Equal(level, node.Store.State!.SnapshotLevel);
     }
 
+    /// <summary>Version 0.5 counts 42 bytes for a key of 12 bytes, and 108 if it expires. It drops its state if the named size fits.</summary>
+    [Theory]
+    [InlineData(5, false, 42 + 108, 42 + 108 + 1)]
+    [InlineData(5, true, 42 + 108, 42 + 108 + 1)]
+    [InlineData(6, false, 50, 90)]
+    public void A_snapshot_names_its_memory_as_the_program_of_its_follower_counts_it(int peerLevel, bool isRestarted, int least, int most)
+    {
+        const int Pairs = 2_000;
+        using var disk = new StoreFixture(level: 5);
+        for (var i = 0; i < 3 * Pairs; i++)
+            disk.Group.Write(Keyspace.User, StoreFixture.Key(i), new RecordHeader(1, i % 3 == 0 ? long.MaxValue / 2 : 0), [1]);
+        for (var i = 1; i < 3 * Pairs; i += 3)
+            disk.Group.Remove(Keyspace.User, StoreFixture.Key(i));
+        if (isRestarted)
+        {
+            disk.Checkpoint();
+            disk.Restart();
+        }
+
+        using var node = new ShardFixture(members: 3, retainedLogBytes: 0, store: disk.Store) { FeatureLevel = 5, PeerLevel = peerLevel };
+        Lead(node);
+        BeginSnapshot(node);
+        // The leader sends its state without a comparison if no quorum can report a hash.
+        node.Disconnect(2);
+        node.Run(100);
+        Assert.InRange(TakeChunks(node)[0].IndexBytes, Pairs * least, Pairs * most);
+    }
+
     /// <summary>The third node needs entries that the log no longer has.</summary>
     private static void BeginSnapshot(ShardFixture node)
     {

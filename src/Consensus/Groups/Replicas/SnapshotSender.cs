@@ -215,7 +215,8 @@ internal sealed class SnapshotSender(Replica replica, ReplicaContext context)
         _term = replica.Core.Term;
         replica.Machine.Save();
         _reader = replica.Machine.State.OpenSnapshot(replica.Machine.Level);
-        _size = replica.Machine.Level >= HeartbeatAcknowledged.SpaceLevel ? StateSize.Of(replica.Machine.State) : default;
+        _size = replica.Machine.Level >= HeartbeatAcknowledged.SpaceLevel
+            ? StateSize.Of(replica.Machine.State, context.Host.LevelOf(ReplicaId.NodeOf(peer))) : default;
         _configuration = GroupConfigurationRecord.Read(replica.Machine.State, replica.FirstConfiguration);
         _snapshotId = (replica.Node << 48) ^ (_term << 20) ^ ++_lastId;
         _readOffset = 0;

@@ -306,6 +306,12 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
         return state.IndexBytesOf(space);
     }
 
+    public long LegacyIndexBytesOf(Space space)
+    {
+        using var access = EnterUninterrupted(0);
+        return state.LegacyIndexBytesOf(space);
+    }
+
     public long DataBytes(Space space)
     {
         using var access = EnterUninterrupted(0);

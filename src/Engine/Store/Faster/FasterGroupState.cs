@@ -273,6 +273,8 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
 
     public long IndexBytesOf(Space space) => GetSpace(space)?.Usage.IndexBytes ?? 0;
 
+    public long LegacyIndexBytesOf(Space space) => GetSpace(space)?.LegacyIndexBytes ?? 0;
+
     public IReadOnlyList<uint> Partitions =>
         [.. _spaces.Values.Where(space => space.Keys.Count > 0).Select(space => space.Name.Partition).Distinct().Order()];
 

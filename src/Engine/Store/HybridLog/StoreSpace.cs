@@ -14,7 +14,7 @@ namespace RaftKv.Engine.Store.HybridLog;
 internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name, LogUsage log)
 {
     /// <summary>Memory of a space without its keys. A node can have thousands with one key each.</summary>
-    public const long OwnBytes = 1280;
+    public const long OwnBytes = 1288;
 
     // A buffer for each space would keep the length of its longest key, which no budget counts.
     [ThreadStatic]
@@ -41,6 +41,9 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
 
     public long DataBytes { get; private set; }
 
+    /// <inheritdoc cref="IGroupState.LegacyIndexBytesOf"/>
+    public long LegacyIndexBytes { get; private set; }
+
     /// <summary>The earliest expiry time, as last noted by the group.</summary>
     public long EarliestExpiry { get; set; } = long.MaxValue;
 
@@ -56,6 +59,7 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     {
         Usage.Add(entry.Address, RecordSize(keyLength, entry.ValueLength));
         DataBytes += (long)keyLength + entry.ValueLength;
+        LegacyIndexBytes += LegacyIndexSize(keyLength, entry.HasExpiry);
         _counts[(int)entry.Kind]++;
     }
 
@@ -157,6 +161,13 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     /// <summary>Reads an expiry time that <see cref="WriteExpiry"/> wrote.</summary>
     public static long ReadExpiry(ReadOnlySpan<byte> from) => (long)(BinaryPrimitives.ReadUInt64BigEndian(from) ^ SignBit);
 
+    /// <summary>Returns the memory that version 0.5 counts for a key. The formula is that version's, and must not change.</summary>
+    private static long LegacyIndexSize(int keyLength, bool hasExpiry)
+    {
+        var separator = keyLength < 2048 ? (keyLength * keyLength) >> 11 : 1024 + (keyLength / 2);
+        return hasExpiry ? (3 * (16 + ExpiryPrefix + keyLength)) + (2 * separator) : (3 * (16 + keyLength) / 2) + separator;
+    }
+
     private void MeasureIndexes()
     {
         var growth = Keys.Bytes + Expiries.Bytes - Usage.IndexBytes;
@@ -172,6 +183,7 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
         Usage.Add(entry.Address, size);
         log.Add(entry.Address, size);
         DataBytes += times * ((long)keyLength + entry.ValueLength);
+        LegacyIndexBytes += times * LegacyIndexSize(keyLength, entry.HasExpiry);
         _counts[(int)entry.Kind] += times;
     }
 
