@@ -30,6 +30,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     private static readonly TimeSpan DrainTime = TimeSpan.FromSeconds(2);
 
     private static readonly TimeSpan CheckpointTime = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan ShortenTime = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan ArchiveRetryInterval = TimeSpan.FromSeconds(1);
 
     private readonly NodeParts _node;
@@ -259,6 +260,9 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             await Runtime.Shutdown.TransferLeadershipsAsync(TransferTime, CancellationToken.None).ConfigureAwait(false);
             await Runtime.Shutdown.DrainAsync(DrainTime).ConfigureAwait(false);
             saved = await Runtime.CheckpointAsync(CheckpointTime).ConfigureAwait(false);
+            // A slow stop has no time left for this.
+            if (saved && _node.Clock.GetElapsedTime(began) < CheckpointTime)
+                await Runtime.ShortenLogAsync(ShortenTime).ConfigureAwait(false);
             DirectoryKeeper.FailIfRemoved(Open);
         }
 

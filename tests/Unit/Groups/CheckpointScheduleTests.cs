@@ -106,6 +106,21 @@ public class CheckpointScheduleTests
     }
 
     [Theory]
+    [InlineData(10, 1)]
+    [InlineData(3_000, 2)]
+    public void A_stop_repeats_its_checkpoint_only_after_a_long_interval(int puts, int expected)
+    {
+        using var node = new ShardFixture(minCheckpointCost: 64 << 10);
+        node.Run(700);
+        var checkpoints = node.Shard.Checkpoints;
+        var (before, atEnd) = (checkpoints.Completed, 0L);
+        node.Answer(StreamDriver.Batch(LargestCommands.Puts(puts)));
+        checkpoints.WhenSaved(_ => checkpoints.RepeatIfLong(() => atEnd = checkpoints.Completed));
+        node.Run(300);
+        Assert.Equal(expected, atEnd - before);
+    }
+
+    [Theory]
     [InlineData(Least)]
     [InlineData(null)]
     public void Slow_entries_get_a_checkpoint_every_few_seconds(long? minCost)

@@ -71,14 +71,34 @@ public class LogSizeTests : WalFixture
     }
 
     [Fact]
-    public void A_log_survives_a_power_cut_at_each_step_of_shrinking()
+    public void A_stop_returns_the_space_of_a_load_at_once()
+    {
+        Stop(OpenAfterLoad());
+        Assert.InRange(Files.Used, 0, 4 * Smallest);
+    }
+
+    [Fact]
+    public void A_stop_leaves_the_segment_of_a_long_dropped_entry()
+    {
+        var log = Open(Following with { FirstSegmentSize = Smallest });
+        WriteAndDrop(log, 1);
+        Write(log, 4 * Largest);
+        log.Write(Start(1, _last, 1));
+        Stop(log);
+        Assert.InRange(Files.Used, 0, 4 * Smallest);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_log_survives_a_power_cut_at_each_step_of_shrinking(bool isStop)
     {
         for (var step = 1; ; step++)
         {
             (Files, _last) = (new SimulatedFileSystem("/node"), 0);
             var log = OpenAfterLoad();
             Files.CrashAtOperation(Files.Operations + step);
-            if (Record.Exception(() => Rest(log, 20)) is not { } crash)
+            if (Record.Exception(isStop ? () => Stop(log) : () => Rest(log, 20)) is not { } crash)
             {
                 Assert.InRange(step, 10, 100);
                 return;
@@ -175,6 +195,12 @@ public class LogSizeTests : WalFixture
         _last++;
         log.Write(Entries(1, _last, _last, size: size));
         Tend(log);
+    }
+
+    private static void Stop(WriteAheadLog log)
+    {
+        using var writer = new WalWriter(log) { ShrinksAtFinish = true };
+        writer.Finish();
     }
 
     private static void Tend(WriteAheadLog log)

@@ -519,8 +519,15 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
             if (!isSaved)
                 Volatile.Write(ref isRefused, true);
             done();
-        }, shortensLog: Shutdown.StopReason is not null), atMost).ConfigureAwait(false);
+        }), atMost).ConfigureAwait(false);
         return isComplete && !Volatile.Read(ref isRefused);
+    }
+
+    /// <summary>Lets the stop leave a short log to the next start. Call it after the last checkpoint.</summary>
+    internal Task ShortenLogAsync(TimeSpan atMost)
+    {
+        _writer.ShrinksAtFinish = true;
+        return _shards.RunOnEachAsync(Failure, static (shard, done) => shard.Checkpoints.RepeatIfLong(done), atMost);
     }
 
     /// <summary>Counts the keys in this node's replicas of some groups; null after the time limit.</summary>

@@ -44,7 +44,7 @@ internal sealed class CheckpointSchedule(long maxCost, long? minCost)
     public bool HasReplay => _cost > 0;
 
     /// <summary>True if the log keeps many entries only so that the checkpoint before the last one stays usable.</summary>
-    public bool HasLongFallback => _begunCost / LateIntervals >= minCost;
+    public bool HasLongFallback => _begunCost >= _earlyCost && _begunCost / LateIntervals >= minCost;
 
     /// <summary>True if a checkpoint is due on a nearly full disk, which has no room for the log of a whole interval.</summary>
     public bool IsDueWhenShort => _cost >= CostWhenShort;

@@ -96,19 +96,18 @@ internal sealed partial class Checkpointer(ReplicaTable replicas, ShardTime time
         _waiting.Add(ended);
     }
 
-    /// <summary>Like the other overload. For a stop, a second checkpoint follows a long interval, so that no start reads its entries.</summary>
-    public void WhenSaved(Action<bool> ended, bool shortensLog) => WhenSaved(isSaved =>
+    /// <summary>Repeats a checkpoint that has ended a long interval, so that the log can drop its entries. Calls back in any case.</summary>
+    public void RepeatIfLong(Action ended)
     {
-        if (isSaved && shortensLog && schedule.HasLongFallback)
+        if (!schedule.HasLongFallback || !CanBegin)
         {
-            Request();
-            WhenSaved(_ => ended(true));
+            ended();
+            return;
         }
-        else
-        {
-            ended(isSaved);
-        }
-    });
+
+        Request();
+        WhenSaved(_ => ended());
+    }
 
     public void OnApplied(long bytes, int accesses, long duration) => schedule.OnApplied(bytes, accesses, duration, time.Now);
 

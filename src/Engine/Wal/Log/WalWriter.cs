@@ -44,8 +44,10 @@ public sealed class WalWriter : IDisposable
     /// </summary>
     private const long LookInterval = 5_000_000;
 
-    /// <summary>Steps of upkeep at a stop. Each copies or zeroes a MiB at most, or deletes a file.</summary>
-    private const int ClosingSteps = 64;
+    /// <summary>Nanoseconds after which <see cref="Shrink"/> begins no further step.</summary>
+    private const long ShrinkTime = 1_000_000_000;
+
+    private const int MaxShrinkSteps = 64;
 
     private const int Nobody = -1;
 
@@ -142,6 +144,9 @@ public sealed class WalWriter : IDisposable
         _thread.Start();
     }
 
+    /// <summary>True if <see cref="Finish"/> leaves the files of a quiet log, because the next start reads every segment.</summary>
+    public bool ShrinksAtFinish { get; set; }
+
     /// <summary>True while a write that this thread has started is under way.</summary>
     public bool IsWriting(int thread = 0) => WritesOf(thread) is { IsBusy: true };
 
@@ -176,7 +181,7 @@ public sealed class WalWriter : IDisposable
         while (HasPostedBatches);
     }
 
-    /// <summary>Writes the remaining batches, shrinks and seals the log. To be called when no thread drives the log any more.</summary>
+    /// <summary>Writes the remaining batches and the empty frame. To be called when no thread drives the log any more.</summary>
     public void Finish()
     {
         StopThread();
@@ -185,13 +190,9 @@ public sealed class WalWriter : IDisposable
             return;
         while (HasPostedBatches && _failure is null)
             RunOnce();
-        // The next start reads every segment, so the log leaves only the needed ones, and those as short as a quiet log does.
-        _log.IsClosing = true;
-        for (var steps = 0; steps < ClosingSteps && RunCollected(); steps++)
-        {
-        }
-
-        Seal();
+        if (ShrinksAtFinish && _failure is null)
+            Shrink();
+        _ = Compact() || Seal();
         if (_failure is null)
             _log.SaveGroups();
     }
@@ -368,6 +369,24 @@ public sealed class WalWriter : IDisposable
         FullHeap.TryReport(failure);
         _pending.RemoveAll(static batch => batch.Target is null);
         CompleteBatches(_pending.Count, failure);
+    }
+
+    private void Shrink()
+    {
+        _log.IsClosing = true;
+        var end = _log.Now + ShrinkTime;
+        try
+        {
+            // This step chooses the size of a quiet log's segments.
+            TryRunStep(static log => log.RunBackgroundStep());
+            for (var steps = 0; steps < MaxShrinkSteps && _log.Now < end && RunCollected();)
+                steps++;
+        }
+        catch (OutOfMemoryException e)
+        {
+            // The log's index may differ from its files now.
+            _failure = e;
+        }
     }
 
     private void StopThread()
