@@ -4,7 +4,7 @@ namespace RaftKv.Hosting;
 public sealed class PartialDeleteException : RaftKvException
 {
     internal PartialDeleteException(long deleted, Exception failure)
-        : base($"The deletion of the range has stopped after {deleted} keys. Its next step has failed: {failure.Message}") =>
+        : base($"The deletion of the range has stopped after {deleted} keys. Its next step has failed: {failure.Message}", failure) =>
         (Deleted, Failure) = (deleted, failure);
 
     /// <summary>Number of keys that the completed steps have deleted.</summary>

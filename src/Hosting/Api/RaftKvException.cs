@@ -3,7 +3,18 @@ using RaftKv.Consensus.Groups;
 namespace RaftKv.Hosting;
 
 /// <summary>Base class of RaftKv's errors. A condition that fails is a result, not an exception.</summary>
-public class RaftKvException(string message) : Exception(message);
+public class RaftKvException : Exception
+{
+    public RaftKvException(string message)
+        : base(message)
+    {
+    }
+
+    private protected RaftKvException(string message, Exception cause)
+        : base(message, cause)
+    {
+    }
+}
 
 /// <summary>
 /// The request had no effect and never will have: it can be repeated safely. <see cref="Cause"/> tells why the cluster has not

@@ -77,13 +77,14 @@ public sealed partial class Tenant
         Client.BatchAsync(batch, options, cancellationToken);
 
     /// <summary>
-    /// Writes any number of values, and returns their number when all are durable. The load is not atomic. It is quickest for new keys in
-    /// ascending order, and waits for the tenant's quota of operations. If a key occurs twice, its last value wins.
+    /// Writes any number of values like puts without options, and returns their number when all are durable. The load is not atomic. It is
+    /// quickest for new keys in ascending order, and waits for the tenant's quota of operations. If a key occurs twice, its last value wins.
     /// </summary>
-    /// <param name="entries">Keys and values. Each entry is copied before the next one is read.</param>
-    /// <param name="options">Timeout of each write, which has up to 1,000 entries.</param>
-    /// <param name="cancellationToken">Ends the load. Writes under way can still take effect.</param>
-    /// <exception cref="PartialLoadException">The load has stopped after it had begun to write. After other errors, nothing was changed.</exception>
+    /// <param name="entries">Keys and values. Each is copied at once, but up to 1,000 wait for their write until the next one is read.</param>
+    /// <param name="options">Timeout of each write.</param>
+    /// <param name="cancellationToken">Ends the load. Any of the entries that were read can then be stored, also later.</param>
+    /// <exception cref="PartialLoadException">A write or the source has failed, and entries are stored or may be. After another failure, nothing
+    /// was changed.</exception>
     public Task<long> LoadAsync(
         IAsyncEnumerable<KeyValuePair<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>>> entries,
         RequestOptions options = default,
@@ -91,7 +92,7 @@ public sealed partial class Tenant
     {
         ArgumentNullException.ThrowIfNull(entries);
         TenantChecks.NoLock(options);
-        return BulkLoad.RunAsync(Client, entries, options, cancellationToken);
+        return BulkLoad.RunAsync(Client.Pin(), entries, options, cancellationToken);
     }
 
     /// <inheritdoc cref="LoadAsync(IAsyncEnumerable{KeyValuePair{ReadOnlyMemory{byte}, ReadOnlyMemory{byte}}}, RequestOptions, CancellationToken)"/>

@@ -1,4 +1,6 @@
+using System.Collections.Concurrent;
 using System.Runtime.InteropServices;
+using RaftKv.Consensus.Groups;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Transactions;
@@ -8,7 +10,8 @@ namespace RaftKv.Hosting.Transactions;
 /// while earlier ones are under way.
 /// </summary>
 /// <remarks>Invariant: two batches with the same key are never under way together, so the last value of a key wins (<c>LoadTests</c>).</remarks>
-internal sealed class BulkLoad(TenantClient client, RequestOptions options, CancellationToken cancellationToken) : IDisposable
+/// <param name="quota">The tenant's operations a second; 0 for no limit. With one, steps are short and wait for it one at a time.</param>
+internal sealed class BulkLoad(TenantClient client, long quota, RequestOptions options, CancellationToken cancellationToken) : IDisposable
 {
     private const int StepKeys = 1000, StepBytes = 512 << 10;
 
@@ -21,7 +24,10 @@ internal sealed class BulkLoad(TenantClient client, RequestOptions options, Canc
     // A key stays with its batch even if its partition is split during the step.
     private readonly Dictionary<ulong, TenantBatch> _batchesByHash = [];
     private readonly List<byte> _greatestKey = [];
-    private bool _isAscending = true, _hasSent;
+    private readonly int _stepKeys = quota == 0 ? StepKeys : (int)Math.Clamp(quota / 4, 1, StepKeys);
+    private readonly ConcurrentQueue<RequestId> _unknownWrites = [];
+    private volatile bool _hasWritten;
+    private bool _isAscending = true;
     private int _keys;
     private long _bytes, _loaded;
 
@@ -29,12 +35,13 @@ internal sealed class BulkLoad(TenantClient client, RequestOptions options, Canc
         TenantClient client, IAsyncEnumerable<KeyValuePair<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>>> entries, RequestOptions options,
         CancellationToken cancellationToken)
     {
-        using var load = new BulkLoad(client, options, cancellationToken);
+        var quota = await client.ReadOperationsPerSecondAsync(cancellationToken).ConfigureAwait(false);
+        using var load = new BulkLoad(client, quota, options, cancellationToken);
         try
         {
             await foreach (var (key, value) in entries.WithCancellation(cancellationToken).ConfigureAwait(false))
             {
-                if (load._keys == StepKeys || (load._keys > 0 && load._bytes + key.Length + value.Length > StepBytes))
+                if (load._keys == load._stepKeys || (load._keys > 0 && load._bytes + key.Length + value.Length > StepBytes))
                     await load.SendStepAsync().ConfigureAwait(false);
                 load.Add(key, value);
             }
@@ -43,13 +50,14 @@ internal sealed class BulkLoad(TenantClient client, RequestOptions options, Canc
             await load.AwaitStepsAsync(left: 0).ConfigureAwait(false);
             return load._loaded;
         }
-        catch (Exception e) when (load._hasSent)
+        catch (Exception e)
         {
             // A write that is still under way could overwrite one of the caller's next load.
             await Task.WhenAll(load._sent.Select(step => step.Written)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (e is OperationCanceledException && cancellationToken.IsCancellationRequested)
+            if ((e is OperationCanceledException && cancellationToken.IsCancellationRequested) || (!load._hasWritten && load._unknownWrites.IsEmpty))
                 throw;
-            throw new PartialLoadException(load._loaded + load._sent.TakeWhile(s => s.Written.IsCompletedSuccessfully).Sum(s => s.Keys), e);
+            var loaded = load._loaded + load._sent.TakeWhile(step => step.Written.IsCompletedSuccessfully).Sum(step => step.Keys);
+            throw new PartialLoadException(loaded, [.. load._unknownWrites], e);
         }
     }
 
@@ -86,9 +94,8 @@ internal sealed class BulkLoad(TenantClient client, RequestOptions options, Canc
     private async ValueTask SendStepAsync()
     {
         cancellationToken.ThrowIfCancellationRequested();
-        await AwaitStepsAsync(left: _isAscending && _bytes <= StepBytes ? MaxSentSteps - 1 : 0).ConfigureAwait(false);
+        await AwaitStepsAsync(left: _isAscending && quota == 0 && _bytes <= StepBytes ? MaxSentSteps - 1 : 0).ConfigureAwait(false);
         _sent.Enqueue((Task.WhenAll([.. _batches.Values.Select(WriteAsync)]), _keys));
-        _hasSent |= _keys > 0;
         _batches.Clear();
         _batchesByHash.Clear();
         (_keys, _bytes, _isAscending) = (0, 0, true);
@@ -106,10 +113,20 @@ internal sealed class BulkLoad(TenantClient client, RequestOptions options, Canc
 
     private async Task WriteAsync(TenantBatch batch)
     {
-        using (batch)
+        try
         {
-            await client.SendPageAsync(isLater: true, () => client.BatchAsync(batch, options, cancellationToken), options.Timeout, cancellationToken)
+            await client.SendPageAsync(isLater: true, () => client.BatchAsync(batch, options, cancellationToken), limit: null, cancellationToken)
                 .ConfigureAwait(false);
+            _hasWritten = true;
+        }
+        catch (OutcomeUnknownException e)
+        {
+            _unknownWrites.Enqueue(e.Request);
+            throw;
+        }
+        finally
+        {
+            batch.Dispose();
         }
     }
 }

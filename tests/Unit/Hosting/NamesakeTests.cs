@@ -98,6 +98,22 @@ public sealed class NamesakeTests : IAsyncLifetime
     }
 
     [ApiFact]
+    public async Task A_load_does_not_continue_in_the_new_tenant()
+    {
+        var partial = await Assert.ThrowsAsync<PartialLoadException>(() => _named.LoadAsync(ListAsync()));
+        Assert.IsType<UnknownTenantException>(partial.InnerException);
+        Assert.Empty(await _named.ScanAsync("").ToListAsync());
+
+        async IAsyncEnumerable<KeyValuePair<string, string>> ListAsync()
+        {
+            for (var i = 0; i <= 1_000; i++)
+                yield return new($"k{i:D4}", "old");
+            await Wait.UntilAsync(async () => await _named.CountAsync(KeyRange.All) == 1_000);
+            await CreateAgainAsync();
+        }
+    }
+
+    [ApiFact]
     public async Task A_handle_of_the_old_tenant_does_not_reach_the_new_one_through_a_transaction()
     {
         var former = _named.Pin();
