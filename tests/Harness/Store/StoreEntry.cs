@@ -1,3 +1,4 @@
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store;
 
 namespace RaftKv.Tests.Harness.Store;
@@ -20,6 +21,9 @@ internal sealed record ChangeEntry(uint Group, AppliedPosition Position, IReadOn
                 case StoreChangeKind.Write:
                     state.Write(change.Space, change.Key, new RecordHeader(Position.Index, change.ExpireAt, change.ValueKind), change.Value);
                     break;
+                case StoreChangeKind.Add:
+                    AddNeighbours(state, change);
+                    break;
                 case StoreChangeKind.Remove:
                     state.Remove(change.Space, change.Key);
                     break;
@@ -33,6 +37,20 @@ internal sealed record ChangeEntry(uint Group, AppliedPosition Position, IReadOn
             }
         }
         state.CompleteEntry(Position);
+    }
+
+    private void AddNeighbours(IGroupState state, StoreChange change)
+    {
+        var source = Enumerable.Range(0, NewRecords.MaxCount).SelectMany(i => (byte[])[.. change.Key, (byte)i, .. change.Value]).ToArray();
+        var (length, keyLength) = (source.Length / NewRecords.MaxCount, change.Key.Length + 1);
+        var records = new NewRecords(source);
+        for (var i = 0; i <= (int)(Position.Index % NewRecords.MaxCount); i++)
+            records.TryAppend(source.AsSpan(i * length, keyLength), Position.Index, source.AsSpan((i * length) + keyLength, change.Value.Length));
+        using var next = new PooledBuffer();
+        if (state.TryGetNextKey(change.Space, source.AsSpan(0, keyLength), exclusive: false, next))
+            records.KeepBelow(next.Span);
+        if (records.Count > 0)
+            state.Add(change.Space, records);
     }
 }
 
@@ -56,6 +74,9 @@ internal enum StoreChangeKind
 
     /// <summary>Takes the records of the neighbouring partition.</summary>
     Replace,
+
+    /// <summary>Adds keys that begin with the key, as far as they are new.</summary>
+    Add,
 }
 
 internal sealed record StoreChange(StoreChangeKind Kind, Space Space, byte[] Key, long ExpireAt, ValueKind ValueKind, byte[] Value);

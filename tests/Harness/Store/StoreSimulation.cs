@@ -386,6 +386,8 @@ public sealed class StoreSimulation : IDisposable
             return new StoreChange(StoreChangeKind.Remove, space, key, 0, default, []);
         var value = new byte[_random.Below(10) switch { 0 => 0, 1 => _random.Below(_random.Chance(50) ? 14_000 : 3000), _ => 8 * _random.Below(8) }];
         _random.Fill(value);
+        if (value.Length is > 0 and < 64 && value[0] < 8)
+            return new StoreChange(StoreChangeKind.Add, space, key, 0, default, value);
         var expireAt = _random.Chance(300) ? _random.Between(1, 300) : 0;
         return new StoreChange(StoreChangeKind.Write, space, key, expireAt, (ValueKind)_random.Below(3), value);
     }

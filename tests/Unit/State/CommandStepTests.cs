@@ -1,4 +1,5 @@
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Elements;
 using RaftKv.Engine.State.Commands.SortedSets;
@@ -40,13 +41,15 @@ public sealed class CommandStepTests
     }
 
     [Theory]
-    [InlineData(1)]
-    [InlineData(307)]
-    public void A_new_key_of_a_batch_takes_one_search_and_one_descent(int stride)
+    [InlineData(1, 0.05)]
+    [InlineData(307, 1)]
+    public void A_new_key_of_a_batch_takes_one_search_and_one_descent_unless_the_keys_ascend(int stride, double searches)
     {
         const int Keys = 1_000, Batches = 5;
         using var counter = new StepCounter();
         using var put = new PooledBuffer();
+        counter.Store.DirectoryLevel = () => FeatureLevel.Current;
+        counter.Store.ReclaimSpace();
         var steps = counter.Count(Batches, round => counter.Apply(into =>
         {
             var batch = new BatchBuilder(into, allOrNothing: true);
@@ -57,7 +60,7 @@ public sealed class CommandStepTests
                 batch.Add(put.Span);
             }
         }));
-        steps.AssertAtMost(Keys, Keys, 1.05 * Keys, 200 * Keys);
+        steps.AssertAtMost(searches * Keys, Keys, (searches + 0.05) * Keys, 200 * Keys);
         Assert.Equal(Keys * Batches, counter.Machine.State.Count(Keyspace.User));
     }
 

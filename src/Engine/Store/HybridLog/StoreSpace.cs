@@ -93,6 +93,8 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
         Usage.Add(addresses[0], logBytes);
         log.Add(addresses[0], logBytes);
         DataBytes += records.Bytes;
+        for (var i = 0; i < records.Count; i++)
+            LegacyIndexBytes += LegacyIndexSize(records.KeyAt(i).Length, hasExpiry: false);
         _counts[(int)ValueKind.Bytes] += records.Count;
         Keys.Add(records, addresses);
         MeasureIndexes();

@@ -94,6 +94,21 @@ internal sealed class ObservedGroup : IGroupState
         }
     }
 
+    public void Add(Space space, in NewRecords records)
+    {
+        for (var i = 0; i < records.Count; i++)
+            Note(space, 1, records.KeyAt(i), records.HeaderAt(i).Revision, records.ValueAt(i));
+        try
+        {
+            _state.Add(space, records);
+        }
+        catch (InvalidOperationException)
+        {
+            OnDefect();
+            throw;
+        }
+    }
+
     public CapturedRecord CaptureRecord(Space space, ReadOnlySpan<byte> key, PooledBuffer copy) => _state.CaptureRecord(space, key, copy);
 
     // Not recorded: the way to undo an entry may differ between nodes. The result may not, which snapshots show.
