@@ -79,6 +79,9 @@ public interface IOperationExecutor
     /// <summary>True if operations may be in an <see cref="OperationChain"/>.</summary>
     bool SupportsChains => false;
 
+    /// <summary>The calls that wait for a node of this process; null for other executors.</summary>
+    OpenCalls? OpenCalls => null;
+
     /// <summary>True if the application has disposed the node. False for a node that has only stopped.</summary>
     bool IsDisposed => false;
 }

@@ -19,6 +19,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     private readonly TaskCompletionSource _restoring = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _stopping = new();
     private readonly Lock _gate = new();
+    private readonly LostWork _lostWork = new();
     private readonly Lazy<Task> _stopped;
     private Task? _opening;
     private Action? _flushLog;
@@ -33,7 +34,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     public NodeLifecycle(RaftKvOptions options, TimeProvider? time = null, IFileSystem? files = null)
     {
         Parts = new NodeParts(options, time ?? Ambient.Time, files ?? new PhysicalFileSystem(), _stopping.Token);
-        _stopped = new Lazy<Task>(() => Task.Run(StopOnceAsync));
+        _stopped = new Lazy<Task>(StopInTimeAsync);
     }
 
     public NodeParts Parts { get; }
@@ -162,6 +163,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
             Parts.Connect(open);
             _running = running;
             _ = ReportFailureAsync(open.Runtime.Failure);
+            _ = _lostWork.EndCallsOnFailureAsync(open.Runtime.Shutdown, Parts.OpenCalls);
             running.Start();
             _ = ClosePortOnFailureAsync();
             Parts.AdmitRequests();
@@ -268,6 +270,15 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         // The application must not start before the restore.
         if (Options.RestoreFrom is null)
             _searching.TrySetResult();
+    }
+
+    private async Task StopInTimeAsync()
+    {
+        if (await _lostWork.TryWaitForStopAsync(Task.Run(StopOnceAsync)).ConfigureAwait(false))
+            return;
+        // The parts stay open, because a thread that has not ended may still use their files and memory.
+        Running.LogUnfinishedStop(LostWork.StopTime);
+        _flushLog!();
     }
 
     private async Task StopOnceAsync()

@@ -132,10 +132,16 @@ internal sealed class NodeParts
     /// <summary>Executes encoded commands. Before the start, it keeps them until the node has started.</summary>
     public IOperationExecutor Executor => _link.FindNode() is { } open && !_starting.IsDisposed ? open.Runtime : _starting;
 
+    public OpenCalls OpenCalls => _starting.OpenCalls;
+
     public void BeginStart() => _starting.HasStartBegun = true;
 
     /// <summary>Gives the parts access to the open node. Requests that wait go on waiting.</summary>
-    public void Connect(OpenNode open) => _link.Connect(open);
+    public void Connect(OpenNode open)
+    {
+        open.Runtime.OpenCalls = OpenCalls;
+        _link.Connect(open);
+    }
 
     /// <summary>Lets requests through to the open node, except those that wait for the initial restore.</summary>
     public void AdmitRequests() => _starting.ForwardTo(_link.Node.Runtime);

@@ -281,6 +281,9 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
                 : "no checkpoint was taken, so the next start replays the log");
     }
 
+    public void LogUnfinishedStop(TimeSpan waited) => NodeLog.Stopped(_logger, _node.Name, (long)waited.TotalMilliseconds,
+        "it has run out of memory and a part has not ended, so its data directory may stay locked until the process ends");
+
     void INodeOwner.OnCatalogueChanged()
     {
         _timer.RunSoon();

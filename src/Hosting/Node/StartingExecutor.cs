@@ -36,6 +36,9 @@ internal sealed class StartingExecutor : IOperationExecutor
     /// <inheritdoc/>
     public bool IsDisposed => _isDisposed;
 
+    /// <summary>The started node shares this object.</summary>
+    public OpenCalls OpenCalls { get; } = new();
+
     /// <summary>False until the host, or the application, starts the node.</summary>
     public bool HasStartBegun { get; set; }
 

@@ -69,6 +69,8 @@ internal sealed class QueueChannel(WriteOrder order, Action unregister) : WriteO
             return item.SendAsync(cancellationToken);
         }
 
+        if (!item.TryOpen())
+            return new(item.Task);
         _items.Enqueue(item);
         CountWaiting(item, 1);
         // Without memory the messages become commands, which the router refuses.
@@ -229,7 +231,7 @@ internal sealed class QueueChannel(WriteOrder order, Action unregister) : WriteO
             if (_wasRefused && mayRepeat && item.HasTime)
                 SendAlone(item);
             else
-                item.TrySetException(error);
+                item.End(error);
         }
     }
 

@@ -1,11 +1,13 @@
+using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Collections;
 
 /// <summary>A new message or a completion in a <see cref="QueueChannel"/>. The result is false for an id in use, and for a lost message.</summary>
-internal sealed class QueueItem(StoredQueue queue) : TaskCompletionSource<bool>(TaskCreationOptions.RunContinuationsAsynchronously)
+internal sealed class QueueItem(StoredQueue queue) : TaskCompletionSource<bool>(TaskCreationOptions.RunContinuationsAsynchronously), IOpenCall
 {
     private const int Overhead = 256;
 
@@ -28,6 +30,8 @@ internal sealed class QueueItem(StoredQueue queue) : TaskCompletionSource<bool>(
 
     public bool HasTime => Waited < queue.Client.Timeout;
 
+    private LinkedListNode<IOpenCall> Open => field ??= new(this);
+
     private TimeSpan Waited => TimeSpan.FromTicks((queue.Client.Executor.Now - _calledAt) / TimeSpan.NanosecondsPerTick);
 
     /// <summary>Submits a command of the item's own before it returns.</summary>
@@ -45,5 +49,34 @@ internal sealed class QueueItem(StoredQueue queue) : TaskCompletionSource<bool>(
 
     /// <summary>Like <see cref="SendAsync"/>, for an item whose caller waits for its task.</summary>
     public void SendAlone() =>
-        _ = SendAsync().AsTask().ContinueWith(SetFromTask, default, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+        _ = SendAsync().AsTask().ContinueWith(EndLike, default, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+
+    /// <summary>Call it before the caller waits for the item's task. False if the node has failed, and the task has ended.</summary>
+    public bool TryOpen()
+    {
+        if (queue.Client.Executor.OpenCalls?.Add(Open) is not { } failure)
+            return true;
+        End(TenantChecks.NotServed(failure));
+        return false;
+    }
+
+    public void End(bool result)
+    {
+        TrySetResult(result);
+        OpenCalls.Remove(Open);
+    }
+
+    public void End(Exception error)
+    {
+        TrySetException(error);
+        OpenCalls.Remove(Open);
+    }
+
+    void IOpenCall.EndWithoutAnswer(Refusal reason) => TrySetException(TenantChecks.NoAnswer(reason, isWrite: true));
+
+    private void EndLike(Task<bool> sent)
+    {
+        TrySetFromTask(sent);
+        OpenCalls.Remove(Open);
+    }
 }

@@ -1,4 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
+using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting.Collections;
@@ -8,7 +11,7 @@ namespace RaftKv.Hosting.Collections;
 /// idle receiver watches and reads the queue, which needs no log entry. Callers hold the gate of the channel.
 /// </summary>
 [SuppressMessage("Design", "CA1001", Justification = "RunAsync disposes the signal.")]
-internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel)
+internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel) : IOpenCall
 {
     /// <summary>Longest time between two reads. No watch reports that the wall clocks were set, which can make a date due.</summary>
     private const long MaxWaitMilliseconds = 60_000;
@@ -43,6 +46,9 @@ internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel)
     {
         var waiter = _waiters.AddLast(new TaskCompletionSource<QueueDelivery>(TaskCreationOptions.RunContinuationsAsynchronously));
         var registration = cancellationToken.UnsafeRegister((_, token) => Cancel(waiter, token), null);
+        var open = new LinkedListNode<IOpenCall>(this);
+        if (queue.Client.Executor.OpenCalls?.Add(open) is { } failure)
+            Fail(TenantChecks.NotServed(failure));
         channel.OnCall();
         try
         {
@@ -52,6 +58,7 @@ internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel)
         {
             // Dispose would wait for the callback, which needs the gate.
             registration.Unregister();
+            OpenCalls.Remove(open);
         }
     }
 
@@ -138,6 +145,15 @@ internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel)
 
             await (parked ?? WatchAsync(known)).ConfigureAwait(false);
         }
+    }
+
+    // Messages of a lost take come back after their lease.
+    void IOpenCall.EndWithoutAnswer(Refusal reason) => Ambient.Post(FailWaiters, reason.ToException());
+
+    private void FailWaiters(Exception error)
+    {
+        lock (channel.Gate)
+            Fail(error);
     }
 
     /// <summary>Waits until the queue may have changed or a message is due, and reads the queue.</summary>

@@ -190,7 +190,7 @@ internal sealed class StoredQueue
         int? room = items.Count == 0 ? null : QueueExchangeCommand.ReadRoom(result);
         var (completion, addition) = (0, items.Count(static item => item.Addition is null));
         foreach (var item in items)
-            item.SetResult(answers[item.Addition is null ? completion++ : addition++] != 0);
+            item.End(answers[item.Addition is null ? completion++ : addition++] != 0);
         QueueLog.DeadLetters(this, moved);
         var deliveries = messages.ConvertAll(message => new QueueDelivery(this, source, message, askedAt));
         if (deliveries.Exists(static delivery => delivery.IsLost))

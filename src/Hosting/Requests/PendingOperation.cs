@@ -22,13 +22,14 @@ namespace RaftKv.Hosting.Requests;
 /// changes nothing: <c>TenantMisuseTests</c>. The pooled async methods of the runtime would reuse the memory twice, and
 /// mix up the operations of other callers.
 /// </remarks>
-internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IPoolWork, IQuotaUse
+internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IPoolWork, IQuotaUse, IOpenCall
 {
     private const int MaxPooled = 4_096;
     private const int MaxKeptBytes = 8 * 1024;
     private const int Waiting = 0;
     private const int Answered = 1;
     private const int Abandoned = 2;
+    private const int Lost = 3;
 
     /// <summary>
     /// Flag beside the token in <see cref="_unread"/> and <see cref="_unawaited"/>, so that token 0 differs from no
@@ -38,6 +39,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IPoo
 
     private static readonly ObjectPool<PendingOperation<T>> Pool = new(MaxPooled);
 
+    private readonly LinkedListNode<IOpenCall> _open;
     private ManualResetValueTaskSourceCore<bool> _core;
     private CancellationTokenRegistration _registration;
     private CancellationToken _cancellation;
@@ -48,6 +50,10 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IPoo
 
     // Null unless the caller's thread waits for the result.
     private BlockedCaller? _blocked;
+
+    // Null unless the node has ended its open calls.
+    private Exception? _noAnswer;
+    private bool _isListed;
     private int _owners;
     private int _state;
     private int _unread;
@@ -60,6 +66,8 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IPoo
     private long _startedAt;
     private TimeSpan _duration;
     private bool _isLoad;
+
+    private PendingOperation() => _open = new(this);
 
     /// <summary>The client that has rented the operation, so that a reader of the result needs no closure. Unset if no client has.</summary>
     public TenantClient Client { get; set; } = null!;
@@ -181,8 +189,13 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IPoo
         // The token belongs to this use of the pooled object, so that a late await of an earlier use does not match.
         Volatile.Write(ref _unawaited, Unread | (ushort)token);
         Volatile.Write(ref _unread, Unread | (ushort)token);
+        var calls = executor.OpenCalls;
+        _isListed = calls is not null;
+        var failure = calls?.Add(_open);
         _registration = cancellationToken.UnsafeRegister(static operation => ((PendingOperation<T>)operation!).Abandon(), this);
-        if (QuotaWait is { } wait)
+        if (failure is not null)
+            Refuse(failure);
+        else if (QuotaWait is { } wait)
             SubmitAfter(wait);
         else if (Kind == OperationKind.Write || !TryScanHere(executor))
             executor.Submit(this);
@@ -197,15 +210,40 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IPoo
         // Waits for a running callback, so that none runs during the next use of the operation.
         _registration.Dispose();
         EndMeasurement();
-        if (Volatile.Read(ref _state) != Answered)
+        var failure = Volatile.Read(ref _state) switch
         {
-            _core.SetException(new OperationCanceledException(_cancellation));
+            Answered => null,
+            Lost => _noAnswer,
+            _ => new OperationCanceledException(_cancellation),
+        };
+        // After EndWithoutAnswer, this method can run twice. No failed allocation may prevent the end of a call that has left the list.
+        if (_isListed && !OpenCalls.Remove(_open))
+            return;
+        if (failure is not null)
+        {
+            _core.SetException(failure);
             return;
         }
 
-        // The result is the application's from here on. It may await a later call first, which would wait for this memory.
-        ReleaseFetched();
-        _core.SetResult(true);
+        try
+        {
+            // The result is the application's from here on. It may await a later call first, which would wait for this memory.
+            ReleaseFetched();
+        }
+        finally
+        {
+            _core.SetResult(true);
+        }
+    }
+
+    void IOpenCall.EndWithoutAnswer(Refusal reason)
+    {
+        // This owner never releases the operation, so a late run cannot meet another caller.
+        Interlocked.Increment(ref _owners);
+        _noAnswer = TenantChecks.NoAnswer(reason, Kind == OperationKind.Write);
+        Interlocked.CompareExchange(ref _state, Lost, Waiting);
+        // Also after an answer, whose continuation may be the lost work.
+        ContinueCaller();
     }
 
     T IValueTaskSource<T>.GetResult(short token)

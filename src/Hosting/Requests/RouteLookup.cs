@@ -70,7 +70,10 @@ internal static class RouteLookup
     private static Task<Refusal?> BeginRefresh(TenantClient client)
     {
         var refresh = new Refresh(client.Clock);
-        client.Keys.Refresh(client.Executor.Now + TenantChecks.Nanoseconds(null, client.Timeout), refresh.End);
+        if (client.Executor.OpenCalls?.Add(refresh.Open) is { } failure)
+            refresh.End(failure);
+        else
+            client.Keys.Refresh(client.Executor.Now + TenantChecks.Nanoseconds(null, client.Timeout), refresh.End);
         return refresh.Task;
     }
 
@@ -81,9 +84,11 @@ internal static class RouteLookup
     }
 
     /// <summary>A look-up ends on a shard's thread, where its caller must not continue.</summary>
-    private sealed class Refresh(ClientClock clock) : TaskCompletionSource<Refusal?>, IPoolWork
+    private sealed class Refresh(ClientClock clock) : TaskCompletionSource<Refusal?>, IPoolWork, IOpenCall
     {
         private Refusal? _failure;
+
+        public LinkedListNode<IOpenCall> Open => field ??= new(this);
 
         public void End(Refusal? failure)
         {
@@ -91,6 +96,12 @@ internal static class RouteLookup
             clock.Continue(this);
         }
 
-        void IPoolWork.Run() => SetResult(_failure);
+        void IOpenCall.EndWithoutAnswer(Refusal reason) => End(reason);
+
+        void IPoolWork.Run()
+        {
+            OpenCalls.Remove(Open);
+            TrySetResult(_failure);
+        }
     }
 }

@@ -120,6 +120,14 @@ internal static class TenantChecks
                 + $"which had no effect: {reason}.");
     }
 
+    /// <summary>Returns the exception for a call that a failed node has not answered. A write's id may still change, so it has none.</summary>
+    public static Exception NoAnswer(Refusal reason, bool isWrite) => isWrite
+        ? new OutcomeUnknownException($"The outcome of the write is not known: {reason}.", default)
+        : NotServed(reason);
+
+    /// <summary>Returns the exception for a call that has had no effect.</summary>
+    public static Exception NotServed(Refusal reason) => reason.ToException($"The request had no effect: {reason}.");
+
     /// <summary>Returns the exception for a batch that failed because of one of its commands.</summary>
     public static Exception ErrorOfBatch(CommandResult result, RequestId request) => ErrorOf(
         result.Status is ResultStatus.QuotaExceeded or ResultStatus.Refused or ResultStatus.CodeFailed ? result.FailedResult : result, request);

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Runtime.ExceptionServices;
 using RaftKv.Engine;
 using RaftKv.Hosting;
+using Xunit;
 
 namespace RaftKv.Tests.Jepsenish.Scenarios;
 
@@ -12,7 +13,7 @@ internal static class FullHeapApplication
 
     public static Command Create()
     {
-        var place = new Argument<string>("place").AcceptOnlyFromAmong("shard", "timer", "pool", "loop");
+        var place = new Argument<string>("place").AcceptOnlyFromAmong("shard", "timer", "pool", "loop", "calls");
         var port = new Argument<int>("port");
         var command = new Command(Name) { place, port };
         command.Hidden = true;
@@ -36,6 +37,8 @@ internal static class FullHeapApplication
             Ambient.Post(AllocateTooMuch, place);
         else if (place == "loop")
             FullHeap.Guard(Task.Run(() => AllocateTooMuch(null)));
+        else if (place == "calls")
+            await LoseCallsAsync(node);
         else
             FailShardInFullHeap(node);
         Console.WriteLine(await node.Failure);
@@ -46,6 +49,39 @@ internal static class FullHeapApplication
     }
 
     private static void AllocateTooMuch(object? state) => GC.KeepAlive(new byte[1 << 30]);
+
+    /// <summary>Prints the outcomes of calls that no shard answers. The shard's thread never ends, so the stop cannot finish.</summary>
+    private static async Task LoseCallsAsync(RaftKvNode node)
+    {
+        var (tenant, stalled) = (node.DefaultTenant, new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
+        var queue = tenant.Queue("jobs");
+        await queue.EnqueueAsync("first");
+        foreach (var shard in node.Runtime.Shards)
+        {
+            shard.Inbox.Post(() =>
+            {
+                stalled.TrySetResult();
+                new TaskCompletionSource().Task.Wait();
+            });
+        }
+
+        await stalled.Task;
+        (string Name, Task Task)[] calls =
+        [
+            ("write", tenant.PutAsync("other", "value").AsTask()),
+            ("read", node.Tenants.Open("unknown").GetAsync("other").AsTask()),
+            ("message", queue.EnqueueAsync("second").AsTask()),
+            ("waiting message", queue.EnqueueAsync("third").AsTask()),
+            ("receiver", queue.DequeueAsync()),
+        ];
+        node.Runtime.Fail(Assert.Throws<OutOfMemoryException>(() => AllocateTooMuch(null)));
+        foreach (var (name, task) in calls)
+            await PrintAsync(name, task);
+        await PrintAsync("later write", tenant.PutAsync("other", "value").AsTask());
+
+        static async Task PrintAsync(string name, Task call) =>
+            Console.WriteLine($"[{name}: {(await Record.ExceptionAsync(() => call))?.GetType().Name}]");
+    }
 
     /// <summary>Fills the heap to its last byte, and keeps it full until the handler of the shard's failure has tried to allocate.</summary>
     private static void FailShardInFullHeap(RaftKvNode node)

@@ -24,7 +24,12 @@ public sealed class FullHeapTests : IDisposable
     [Trait(Tier.Name, Tier.Wide.Machines)]
     public Task A_shard_that_fails_in_a_full_heap_reports_that_when_the_heap_has_room() => CheckAsync("shard");
 
-    private async Task CheckAsync(string place)
+    [SkippableFact]
+    public Task Calls_that_no_shard_answers_end_with_honest_outcomes_and_the_stop_returns() => CheckAsync(
+        "calls", "[write: OutcomeUnknownException]", "[read: UnavailableException]", "[message: OutcomeUnknownException]",
+        "[waiting message: OutcomeUnknownException]", "[receiver: UnavailableException]", "[later write: UnavailableException]");
+
+    private async Task CheckAsync(string place, params string[] outcomes)
     {
         Skip.If(OperatingSystem.IsWindows(), "needs the program env");
         var (program, port) = (typeof(Commands).Assembly.Location, FreePorts.Take());
@@ -34,6 +39,7 @@ public sealed class FullHeapTests : IDisposable
 
         Assert.True(result.ExitCode == 0, $"exit code {result.ExitCode}: {result.Tail}");
         Assert.Contains("its heap was full", result.Tail, StringComparison.Ordinal);
+        Assert.All(outcomes, outcome => Assert.Contains(outcome, result.Tail, StringComparison.Ordinal));
         await using var node = await RaftKvNode.StartAsync(FullHeapApplication.OptionsFor(_directory, port));
         await node.FirstReady;
         Assert.Equal(place, (await node.DefaultTenant.GetAsync("place"))?.Text);

@@ -195,6 +195,9 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
     /// <summary>Receives the events of the node; null until the node has an owner.</summary>
     internal INodeOwner? Owner { get; set; }
 
+    /// <summary>Null until the node has an owner.</summary>
+    public OpenCalls? OpenCalls { get; internal set; }
+
     /// <summary>Stops the node step by step.</summary>
     internal NodeShutdown Shutdown { get; }
 

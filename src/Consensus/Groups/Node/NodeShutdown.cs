@@ -45,7 +45,8 @@ internal sealed partial class NodeShutdown(Shard[] shards, Action refuseRequests
     /// <summary>True if the node leads groups that another node may take over, after <see cref="PrepareStop"/>.</summary>
     public bool HasToTransfer => !_failure.Task.IsCompleted && shards.Any(s => s.Balancer.HasToTransfer);
 
-    private bool IsOutOfMemory => Failure is { IsCompleted: true, Result: OutOfMemory };
+    /// <summary>True if the node has failed because an allocation has.</summary>
+    public bool IsOutOfMemory => Failure is { IsCompleted: true, Result: OutOfMemory };
 
     /// <summary>Returns the reason of a failure for the operator. The runtime's own text for a failed allocation names only a type.</summary>
     public static string Describe(Exception failure) =>
