@@ -44,17 +44,21 @@ public sealed class OpenCalls
         }
     }
 
-    /// <summary>Ends all calls. Each one removes itself, so this method can be repeated if a full heap interrupts it.</summary>
-    internal void EndAll(Refusal reason)
+    /// <summary>Ends all calls, and returns false if there was none. Each one removes itself, so this method can be repeated.</summary>
+    internal bool EndAll(Refusal reason)
     {
+        var hasAny = false;
         _reason = reason;
         foreach (var list in _lists)
         {
             lock (list)
             {
+                hasAny |= list.Count > 0;
                 foreach (var call in list)
                     call.EndWithoutAnswer(reason);
             }
         }
+
+        return hasAny;
     }
 }

@@ -3,7 +3,7 @@ namespace RaftKv.Hosting;
 /// <summary>Whether a write was applied.</summary>
 public enum OutcomeKind
 {
-    /// <summary>The outcome is no longer known, because the write is too old.</summary>
+    /// <summary>The outcome is no longer known, because the write is too old, or because a full heap has failed its node.</summary>
     Unknown = 0,
 
     /// <summary>The write was applied once, at <see cref="Outcome.Revision"/>.</summary>

@@ -14,20 +14,22 @@ internal sealed class LostWork
     /// <summary>Time in which the shards can end their requests. Only they know the id of a write, and whether it had no effect.</summary>
     private static readonly TimeSpan AnswerTime = TimeSpan.FromSeconds(3);
 
+    /// <summary>The continuation of an ended call can be lost too, if the heap is full again.</summary>
+    private const int MaxRounds = 20;
+
     private readonly TaskCompletionSource _outOfMemory = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>Waits for the failure of a node, and ends its remaining calls if the heap was full.</summary>
     public async Task EndCallsOnFailureAsync(NodeShutdown node, OpenCalls calls)
     {
         var reason = await node.Failure.ConfigureAwait(false);
-        while (node.IsOutOfMemory)
+        for (var rounds = 0; node.IsOutOfMemory && rounds < MaxRounds;)
         {
             try
             {
                 _outOfMemory.TrySetResult();
                 await Task.Delay(AnswerTime, Ambient.Time).ConfigureAwait(false);
-                calls.EndAll(new(RefusalKind.Stopping, $"this node failed: {reason}"));
-                return;
+                rounds = calls.EndAll(new(RefusalKind.Stopping, $"this node failed: {reason}")) ? rounds + 1 : MaxRounds;
             }
             catch (Exception e) when (FullHeap.IsCauseOf(e))
             {

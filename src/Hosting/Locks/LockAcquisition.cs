@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
 using RaftKv.Engine.State.Locks;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting.Locks;
@@ -225,7 +226,7 @@ internal sealed class LockAcquisition(ILockCommands commands, LockRenewer renewe
             // A command that does not wait can succeed without adding a claim. A release could then end another call's claim of the same owner.
             Abandon(e, hasClaim: outcome.TookEffect && IsWaiting);
             // The outcome of a renewal or a question would say nothing about the grant.
-            if (e is OutcomeUnknownException)
+            if (e is OutcomeUnknownException || lost.Request == TenantChecks.LostWrite)
                 throw lost;
             throw;
         }

@@ -209,8 +209,6 @@ internal static class LockRequests
             return client.RunAsync(operation, ReadReleased, default).AsTask();
         }
 
-        // A write that a failed node has not answered has no id.
-        public Task<Outcome> GetOutcomeAsync(RequestId request) =>
-            request == default ? Task.FromResult(new Outcome(OutcomeKind.Unknown, 0, false)) : client.GetOutcomeAsync(request).AsTask();
+        public Task<Outcome> GetOutcomeAsync(RequestId request) => client.GetOutcomeAsync(request).AsTask();
     }
 }

@@ -212,7 +212,7 @@ internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel) : I
         }
 
         foreach (var waiter in _waiters)
-            waiter.SetException(error is OperationCanceledException ? NodeQueues.Stopped() : error);
+            waiter.TrySetException(error is OperationCanceledException ? NodeQueues.Stopped() : error);
         _waiters.Clear();
     }
 

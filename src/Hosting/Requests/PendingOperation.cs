@@ -53,6 +53,9 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IPoo
 
     // Null unless the node has ended its open calls.
     private Exception? _noAnswer;
+
+    // The exception of a task whose result is false. The core would allocate to store it.
+    private Exception? _failure;
     private bool _isListed;
     private int _owners;
     private int _state;
@@ -221,7 +224,8 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IPoo
             return;
         if (failure is not null)
         {
-            _core.SetException(failure);
+            _failure = failure;
+            _core.SetResult(false);
             return;
         }
 
@@ -240,7 +244,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IPoo
     {
         // This owner never releases the operation, so a late run cannot meet another caller.
         Interlocked.Increment(ref _owners);
-        _noAnswer = TenantChecks.NoAnswer(reason, Kind == OperationKind.Write);
+        _noAnswer = TenantChecks.NoAnswer(reason, Kind == OperationKind.Write, About);
         Interlocked.CompareExchange(ref _state, Lost, Waiting);
         // Also after an answer, whose continuation may be the lost work.
         ContinueCaller();
@@ -255,7 +259,8 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IPoo
             throw new InvalidOperationException("The result of the operation was taken already: await each task once.");
         try
         {
-            _core.GetResult(token);
+            if (!_core.GetResult(token))
+                throw _failure!;
             Limiter?.CountBytes(Result.Length);
             var result = ReadResult();
             ReportMeasurement(null);
@@ -435,6 +440,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IPoo
         Route = default;
         _cancellation = default;
         _registration = default;
+        _failure = null;
         _core.Reset();
         // All 65,536 tokens have been used. A reused token could match an old task, so the object leaves the pool.
         if (_core.Version == 0)
@@ -447,7 +453,9 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IPoo
     {
         try
         {
-            return _core.Version == token ? _core.GetStatus(token) : ValueTaskSourceStatus.Faulted;
+            var status = _core.Version == token ? _core.GetStatus(token) : ValueTaskSourceStatus.Faulted;
+            return status != ValueTaskSourceStatus.Succeeded || _core.GetResult(token) ? status
+                : _failure is OperationCanceledException ? ValueTaskSourceStatus.Canceled : ValueTaskSourceStatus.Faulted;
         }
         catch (InvalidOperationException)
         {

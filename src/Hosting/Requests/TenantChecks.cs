@@ -120,9 +120,13 @@ internal static class TenantChecks
                 + $"which had no effect: {reason}.");
     }
 
-    /// <summary>Returns the exception for a call that a failed node has not answered. A write's id may still change, so it has none.</summary>
-    public static Exception NoAnswer(Refusal reason, bool isWrite) => isWrite
-        ? new OutcomeUnknownException($"The outcome of the write is not known: {reason}.", default)
+    /// <summary>Stands for the id of a write that a failed node has not answered. Its real id may still change.</summary>
+    public static RequestId LostWrite => new(uint.MaxValue, 0, 0);
+
+    /// <summary>Returns the exception for a call that a failed node has not answered.</summary>
+    /// <param name="about">The write whose outcome the call asks for, if any.</param>
+    public static Exception NoAnswer(Refusal reason, bool isWrite, RequestId about = default) => isWrite
+        ? new OutcomeUnknownException($"The outcome of the write is not known: {reason}.", about == default ? LostWrite : about)
         : NotServed(reason);
 
     /// <summary>Returns the exception for a call that has had no effect.</summary>

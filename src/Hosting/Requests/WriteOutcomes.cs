@@ -12,6 +12,8 @@ internal static class WriteOutcomes
         this TenantClient client, RequestId request, RequestOptions options = default, CancellationToken cancellationToken = default)
     {
         TenantChecks.NoLock(options);
+        if (request == TenantChecks.LostWrite)
+            return new(new Outcome(OutcomeKind.Unknown, 0, false));
         if (request.Session == 0 || request.Sequence == 0)
             throw new ArgumentException($"Request {request} names no write.", nameof(request));
         var operation = client.Rent<Outcome>(OperationKind.Write, options.Timeout);

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
-using System.Runtime.InteropServices;
+using System.Runtime.CompilerServices;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Buffers;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Transactions;
@@ -23,7 +24,7 @@ internal sealed class BulkLoad(TenantClient client, long quota, RequestOptions o
 
     // A key stays with its batch even if its partition is split during the step.
     private readonly Dictionary<ulong, TenantBatch> _batchesByHash = [];
-    private readonly List<byte> _greatestKey = [];
+    private readonly PooledBuffer _greatestKey = new();
     private readonly int _stepKeys = quota == 0 ? StepKeys : (int)Math.Clamp(quota / 4, 1, StepKeys);
     private readonly ConcurrentQueue<RequestId> _unknownWrites = [];
     private volatile bool _hasWritten;
@@ -63,10 +64,12 @@ internal sealed class BulkLoad(TenantClient client, long quota, RequestOptions o
 
     public void Dispose()
     {
+        _greatestKey.Dispose();
         foreach (var batch in _batches.Values)
             batch.Dispose();
     }
 
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     private void Add(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value)
     {
         var hash = client.Keys.HashOf(key.Span);
@@ -81,14 +84,14 @@ internal sealed class BulkLoad(TenantClient client, long quota, RequestOptions o
         batch.Put(key, value);
         _keys++;
         _bytes += key.Length + value.Length;
-        if (key.Span.SequenceCompareTo(CollectionsMarshal.AsSpan(_greatestKey)) <= 0)
+        if (key.Span.SequenceCompareTo(_greatestKey.Span) <= 0)
         {
             _isAscending = false;
             return;
         }
 
         _greatestKey.Clear();
-        _greatestKey.AddRange(key.Span);
+        _greatestKey.Write(key.Span);
     }
 
     private async ValueTask SendStepAsync()

@@ -112,6 +112,13 @@ public sealed class LoadTests : IAsyncLifetime
         Assert.InRange(read, 1_500, 2_001);
     }
 
+    [Fact]
+    public async Task A_write_that_a_failed_node_has_lost_stays_unknown()
+    {
+        Assert.Equal(OutcomeKind.Unknown, (await _kv.GetOutcomeAsync(TenantChecks.LostWrite)).Kind);
+        await Assert.ThrowsAsync<ArgumentException>(async () => await _kv.GetOutcomeAsync(default));
+    }
+
     private static IAsyncEnumerable<KeyValuePair<string, string>> Entries(int count) =>
         AsyncEnumerable.Range(0, count).Select(i => KeyValuePair.Create($"k{i:D5}", $"{i}"));
 
