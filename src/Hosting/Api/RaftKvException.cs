@@ -5,6 +5,7 @@ namespace RaftKv.Hosting;
 /// <summary>Base class of RaftKv's errors. A condition that fails is a result, not an exception.</summary>
 public class RaftKvException : Exception
 {
+    /// <summary>Creates an exception with a message.</summary>
     public RaftKvException(string message)
         : base(message)
     {

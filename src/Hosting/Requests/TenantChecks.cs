@@ -123,8 +123,7 @@ internal static class TenantChecks
     /// <summary>Stands for the id of a write that a failed node has not answered. Its real id may still change.</summary>
     public static RequestId LostWrite => new(uint.MaxValue, 0, 0);
 
-    /// <summary>Returns the exception for a call that a failed node has not answered.</summary>
-    /// <param name="about">The write whose outcome the call asks for, if any.</param>
+    /// <summary>Returns the exception for a call that a failed node has not answered. A question about a write keeps that write's id.</summary>
     public static Exception NoAnswer(Refusal reason, bool isWrite, RequestId about = default) => isWrite
         ? new OutcomeUnknownException($"The outcome of the write is not known: {reason}.", about == default ? LostWrite : about)
         : NotServed(reason);

@@ -8,10 +8,9 @@ namespace RaftKv.Hosting.Transactions;
 
 /// <summary>
 /// Writes any number of entries in steps. A step has one batch for each partition, so it needs no two-phase commit. The next step is filled
-/// while earlier ones are under way.
+/// while earlier ones are under way. With a quota of operations above 0, steps are short, and wait for it one at a time.
 /// </summary>
 /// <remarks>Invariant: two batches with the same key are never under way together, so the last value of a key wins (<c>LoadTests</c>).</remarks>
-/// <param name="quota">The tenant's operations a second; 0 for no limit. With one, steps are short and wait for it one at a time.</param>
 internal sealed class BulkLoad(TenantClient client, long quota, RequestOptions options, CancellationToken cancellationToken) : IDisposable
 {
     private const int StepKeys = 1000, StepBytes = 512 << 10;
