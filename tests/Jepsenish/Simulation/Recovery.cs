@@ -22,6 +22,10 @@ internal sealed class Recovery(Cluster cluster, Action<long> runUntil)
 
     private long ElectionTimeout => cluster.Options.ElectionTimeout;
 
+    /// <summary>Time until a mended disk has ended the sync that it began while it was slow. Its fault lasts until then.</summary>
+    private long RestOfSlowSyncs => Math.Max(0,
+        cluster.Machines.Max(machine => machine.Faults.Slowness == 1 ? machine.Faults.SlowSyncEnd : 0) - cluster.Scheduler.Now);
+
     /// <summary>A leader commits after a quorum has its entries. With small messages this takes many round trips.</summary>
     private long TimeToCatchUp => cluster.Options.AppendBytes < 1 << 20 || cluster.Options.InflightMessages < 16 ? 20 * Second : 0;
 
@@ -42,7 +46,7 @@ internal sealed class Recovery(Cluster cluster, Action<long> runUntil)
     public void AwaitLeaders()
     {
         Await(AreConnected, ConnectTime, () => "not all nodes that run are connected to each other");
-        Await(() => Groups().All(HasLeader), 5 * ElectionTimeout + ElectionTimeout + TimeToCatchUp,
+        Await(() => Groups().All(HasLeader), RestOfSlowSyncs + (6 * ElectionTimeout) + TimeToCatchUp,
             () => $"no leader in groups {string.Join(", ", Groups().Where(g => !HasLeader(g)))} in time: "
                 + $"{string.Join("; ", Groups().Where(g => !HasLeader(g)).Select(Describe))}");
     }

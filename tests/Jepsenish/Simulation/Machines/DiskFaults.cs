@@ -38,6 +38,9 @@ internal sealed class DiskFaults(SeededRandom random, Action<bool> onDeath)
     /// <summary>True if a store without room for entries still has its reserve, so that a write would not block.</summary>
     public bool HasStoreReserve { get; set; }
 
+    /// <summary>End of the last sync that began on a slow disk. Mending the disk does not shorten it.</summary>
+    public long SlowSyncEnd { get; set; }
+
     /// <summary>No sync ends before this time.</summary>
     public long HungUntil { get; set; }
 

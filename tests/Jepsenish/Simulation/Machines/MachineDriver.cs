@@ -40,9 +40,14 @@ internal sealed class MachineDriver : SteppedDriver
 
     protected override void After(long delay, Action action) => _process.After(delay, action);
 
-    protected override long DrawSyncTime() =>
-        (_random.Time(_options.MinSyncTime ?? _options.SyncTime / 4, _options.SyncTime) * _process.Machine.Faults.Slowness)
-        + (_options.SlowNode == _process.Number ? SimulationOptions.SlowNodeSyncTime : 0);
+    protected override long DrawSyncTime()
+    {
+        var faults = _process.Machine.Faults;
+        var time = _random.Time(_options.MinSyncTime ?? _options.SyncTime / 4, _options.SyncTime) * faults.Slowness;
+        if (faults.Slowness > 1)
+            faults.SlowSyncEnd = _process.Scheduler.Now + time;
+        return time + (_options.SlowNode == _process.Number ? SimulationOptions.SlowNodeSyncTime : 0);
+    }
 
     protected override void RunTurn(Shard shard)
     {
