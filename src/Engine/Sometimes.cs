@@ -42,6 +42,7 @@ public static class Sometimes
     public const string RemovedLeaderWent = "a removed leader transfers its leadership and stops";
     public const string ScriptStarved = "a script is mispredicted again and again";
     public const string LargeWriteWaits = "a large write waits for those of other partitions";
+    public const string LongEntryWaits = "a long entry has waited in the log for those of other groups";
     public const string BacklogWaits = "an old entry waits for older ones of other groups";
     public const string ProposalOverloaded = "a proposal is refused because too many bytes are uncommitted";
     public const string GroupQuiesced = "an idle group becomes quiescent";

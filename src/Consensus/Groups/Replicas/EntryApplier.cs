@@ -286,20 +286,38 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         _lastCharge = null;
     }
 
-    private LongCommand CreateLongCommand(RaftEffects effects, LogEntry entry, EntryStart start, bool isSeries) => new(Machine, entry.Payload.Span)
+    private LongCommand CreateLongCommand(RaftEffects effects, LogEntry entry, EntryStart start, bool isSeries)
     {
-        IsEntry = true,
-        Payer = start.Payer,
-        Run = isSeries ? command => ApplySeries(effects, command, ref entry, ref start) : command => ApplyInSlices(command, entry),
-        OnEnded = command =>
+        var payload = entry.Payload.Span;
+        var staysInLog = !isSeries && payload.Length > CommandEnvelope.Size && context.LongCommands.MustStayInLog(payload.Length);
+        // The callbacks must not keep the memory of a long entry from the garbage collector.
+        if (!isSeries)
+            entry = entry with { Payload = default };
+        return new LongCommand(Machine, staysInLog ? payload[..CommandEnvelope.Size] : payload)
         {
-            var copy = entry with { Payload = command.Command.Memory };
-            if (command.Failure is { } defect)
-                OnDefect(copy, defect);
-            else
-                OnApplied(copy, command.Result, start, command.ChargedTime);
-        },
-    };
+            IsEntry = true,
+            Payer = start.Payer,
+            ReadEntry = staysInLog ? () => ReadAgain(entry.Index) : null,
+            Run = isSeries ? command => ApplySeries(effects, command, ref entry, ref start) : command => ApplyInSlices(command, entry),
+            OnEnded = command =>
+            {
+                var copy = entry with { Payload = command.Command.Memory };
+                if (command.Failure is { } defect)
+                    OnDefect(copy, defect);
+                else
+                    OnApplied(copy, command.Result, start, command.ChargedTime);
+            },
+        };
+    }
+
+    private ReadOnlyMemory<byte> ReadAgain(ulong index)
+    {
+        Sometimes.Reached(Sometimes.LongEntryWaits);
+        List<LogEntry> entries = [];
+        replica.Core.ReadCommitted(index, maxBytes: 1, entries);
+        Invariant.That(entries.Count > 0, $"group {replica.Group}: entry {index} has left the log before it was applied");
+        return entries[0].Payload;
+    }
 
     private void ApplyInSlices(LongCommand command, in LogEntry entry) =>
         Machine.Apply(new AppliedPosition(entry.Index, entry.Term, 0), entry.Timestamp, command.Command.Span, command.Result);

@@ -27,6 +27,15 @@ internal sealed class CommandRoom(NodeConfiguration configuration)
     public bool HasThread(uint tenant, bool isEntry) =>
         _places.Count < MaxThreads / 2 || (_places.Count < MaxThreads && FindFirst(tenant, isEntry) is null);
 
+    /// <summary>True if an entry counts among the long ones. Shorter ones fit into half of the limit, even with one on each thread.</summary>
+    public bool IsLong(int length) => length > configuration.MaxLongCommandBytes / 2 / MaxThreads;
+
+    /// <summary>
+    /// True if a long entry may begin beside others of this many bytes. It holds a copy of itself, and collects about as many bytes again before
+    /// it writes any. A pause would free neither.
+    /// </summary>
+    public bool HasRoomForLongEntry(long others) => others <= configuration.MaxLongCommandBytes / 4;
+
     public Place Add(uint tenant, bool isEntry)
     {
         var place = new Place(tenant, isEntry) { IsFirst = FindFirst(tenant, isEntry) is null };

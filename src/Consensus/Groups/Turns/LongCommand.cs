@@ -21,6 +21,9 @@ internal sealed class LongCommand : IDisposable
 
     public PooledBuffer Command { get; } = new();
 
+    /// <summary>Reads an entry that waits in the log. Until then, <see cref="Command"/> has only its envelope. Null for a whole command.</summary>
+    public Func<ReadOnlyMemory<byte>>? ReadEntry { get; set; }
+
     public PooledBuffer Result { get; } = new();
 
     /// <summary>The allotment of a query, which ends with the command; null for an entry.</summary>
@@ -53,6 +56,16 @@ internal sealed class LongCommand : IDisposable
     public long ChargedTime { get; set; }
 
     public CommandKind Kind => CommandEnvelope.Kind(Command.Span);
+
+    /// <summary>Copies an entry that has waited in the log.</summary>
+    public void CopyEntry()
+    {
+        if (ReadEntry is null)
+            return;
+        Command.Clear();
+        Command.Write(ReadEntry().Span);
+        ReadEntry = null;
+    }
 
     public void Dispose()
     {

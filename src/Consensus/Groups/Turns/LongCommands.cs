@@ -9,6 +9,7 @@ namespace RaftKv.Consensus.Groups.Turns;
 /// <summary>Gives threads and slices to the long commands of a shard, at most one of each group. Used by the shard's thread only.</summary>
 /// <remarks>
 /// Invariant: only <see cref="CheckpointPause"/> and <see cref="CommandRoom"/> make a command wait for another group's (LongCommandTests).
+/// Invariant: long entries without room wait in the log, and begin in their order (LongEntryTests).
 /// Invariant: a checkpoint begins while no command runs. A command that waits for it has changed nothing (LongCommandTests).
 /// Invariant: a slice of an entry runs only if the store has memory for its writes (LongCommandTests).
 /// </remarks>
@@ -36,8 +37,8 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     /// <summary>True if the state of a group is in the middle of a command.</summary>
     public bool IsAnyRunning => _running.Count > 0;
 
-    /// <inheritdoc cref="CommandRoom.Bytes"/>
-    public long MemoryBytes => _room.Bytes;
+    /// <summary>Estimated memory of all commands, with the copies of long entries.</summary>
+    public long MemoryBytes => _room.Bytes + CountLongEntries(countsHandlers: true);
 
     /// <summary>When <see cref="RunSlices"/> must be called next. A command that computes or reads the disk wakes the shard by itself.</summary>
     public long NextDeadline
@@ -51,6 +52,12 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
             return next;
         }
     }
+
+    private bool HasRoomForLongEntry => _room.HasRoomForLongEntry(CountLongEntries(countsHandlers: false));
+
+    /// <summary>True if an entry of this length has to wait in the log. Its command then needs <see cref="LongCommand.ReadEntry"/>.</summary>
+    public bool MustStayInLog(int length) =>
+        _room.IsLong(length) && (!HasRoomForLongEntry || _waiting.Exists(static waiting => waiting.ReadEntry is not null));
 
     /// <summary>
     /// Adds a command and takes ownership of it. Returns true if it has ended already: an entry gets its first slice at once, which is
@@ -186,12 +193,27 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     private long FindStart(LongCommand command)
     {
         var tenant = TenantOf(command);
-        if (_isStopped || !_room.HasThread(tenant, command.IsEntry))
+        if (_isStopped || !_room.HasThread(tenant, command.IsEntry) || (command.ReadEntry is not null && !HasRoomForLongEntry))
             return long.MaxValue;
         var oldest = context.Now;
         foreach (var running in _running)
             oldest = Math.Min(oldest, running.BeganAt);
         return _pause.FindStart(tenant, command.Kind, oldest);
+    }
+
+    /// <summary>Returns the bytes of the long entries that were copied.</summary>
+    /// <param name="countsHandlers">False to leave out those in the handler of a custom command, which may block for any time.</param>
+    private long CountLongEntries(bool countsHandlers)
+    {
+        var bytes = 0L;
+        foreach (var command in _waiting)
+            bytes += BytesOf(command);
+        foreach (var running in _running)
+            bytes += countsHandlers || !running.Command.Machine.HasReachedHandler ? BytesOf(running.Command) : 0;
+        return bytes;
+
+        long BytesOf(LongCommand command) =>
+            command is { IsEntry: true, ReadEntry: null } && _room.IsLong(command.Command.Length) ? command.Command.Length : 0;
     }
 
     private void BeginWaiting()
@@ -207,6 +229,7 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
 
     private Running Begin(LongCommand command)
     {
+        command.CopyEntry();
         ChargeUntil(clock.Now);
         var thread = _idle.TryPop(out var idle) ? idle : new CommandThread(context.Host.IsRealTime, () => context.Inbox.Post(static () => { }));
         var place = _room.Add(TenantOf(command), command.IsEntry);

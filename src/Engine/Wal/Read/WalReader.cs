@@ -88,7 +88,9 @@ internal sealed class WalReader(WalIndex index)
                 var at = (int)(location.Offset - from);
                 var record = at + location.Size <= read ? buffer.AsSpan(at, (int)location.Size) : default;
                 var head = Verify(record, segment, location, group, first + i);
-                into.Add(new WalEntry(head.Index, head.Term, head.Kind, head.Timestamp, record.Slice(WalRecord.HeadSize, head.Length).ToArray()));
+                var payload = PooledArrays.Allocate(head.Length);
+                record.Slice(WalRecord.HeadSize, head.Length).CopyTo(payload);
+                into.Add(new WalEntry(head.Index, head.Term, head.Kind, head.Timestamp, payload));
             }
         }
         catch (IOException e)
