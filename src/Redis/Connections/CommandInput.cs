@@ -59,8 +59,8 @@ internal sealed class CommandInput(PipeReader pipe, RespLimits limits, Connected
     public int HeldBytes => _incomplete.Capacity;
 
     /// <summary>
-    /// Received bytes that may hold commands. Valid until <see cref="KeepIncomplete"/>, <see cref="TryRead"/> or <see
-    /// cref="CompleteRead"/>.
+    /// Received bytes that may hold commands. Valid until <see cref="KeepIncomplete"/>, <see cref="DropExecuted"/>, <see cref="TryRead"/> or
+    /// <see cref="CompleteRead"/>.
     /// </summary>
     public ReadOnlySpan<byte> Data => _hasBuffer ? _buffer.FirstSpan : _incomplete.Span;
 
@@ -171,6 +171,16 @@ internal sealed class CommandInput(PipeReader pipe, RespLimits limits, Connected
         _position = 0;
         _length = rest.Length;
         HasUnparsed = false;
+    }
+
+    /// <summary>Frees the bytes of a long command that has become an operation. The next command may have to wait until that has ended.</summary>
+    public void DropExecuted()
+    {
+        if (_hasBuffer || _position <= Math.Max(MaxKeptBuffer, _incomplete.Length / 2))
+            return;
+        MoveToFront(_incomplete.Span[_position..]);
+        _incomplete.TrimExcess();
+        (_position, _length, client.CommandStartedAt) = (0, _incomplete.Length, null);
     }
 
     /// <summary>Returns the transport's buffer without parsing it.</summary>

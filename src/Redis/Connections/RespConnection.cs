@@ -251,6 +251,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
             var hasAnswered = _pending.Count < unanswered;
             var executed = _executed;
             ExecuteCommands(isPoolThread);
+            _input.DropExecuted();
             WriteMessages();
             _pending.Submit();
             if (hasAnswered || _executed == executed || !_executor.AwaitsExec || _output.UnflushedBytes > MaxHeldBackBytes)

@@ -141,6 +141,20 @@ public sealed class RespMemoryTests
     }
 
     [Fact]
+    public void A_long_command_in_flight_is_in_memory_once_and_the_next_one_keeps_its_bytes()
+    {
+        using var fixture = NewFixture(limits: Limits with { MaxValueBytes = 32 * Large, MaxCommandBytes = 33 * Large });
+        var client = fixture.Connect();
+        var command = RespFixture.Client.Encode("SET", "a", new string('v', 20 * Large));
+        client.Send(command[..(10 * Large)]);
+        client.Write(Encoding.Latin1.GetBytes(command[(10 * Large)..] + "*1\r\n$4\r\nPI"));
+        Assert.Equal(1, fixture.Executor.Waiting);
+        Assert.InRange(fixture.Server.Memory.Used, 20 * Large, 30 * Large);
+        client.Write("NG\r\n"u8.ToArray());
+        Assert.Equal("+OK\r\n+PONG\r\n", ReceiveAll(fixture, client));
+    }
+
+    [Fact]
     public void An_incomplete_command_times_out_and_a_slow_large_one_does_not()
     {
         var clock = new ManualClock();
