@@ -370,7 +370,8 @@ internal static class NodeStarter
         ChangeHistoryBytes = options.ChangeHistoryBytes,
         UnwatchedHistoryBytes = options.UnwatchedHistoryBytes,
         StorePageBytes = PowerOfTwo(options.StoreMemoryBytes),
-        MaxBatchBytes = (int)Fit(options, 64 << 20),
+        // A second long entry would double the buffer of a batch.
+        MaxBatchBytes = (int)Math.Min(memory.BudgetOf(options, directory.Stores) / 32 / directory.Stores, 64 << 20),
         MaxKeptCutBytes = memory.BudgetOf(options, directory.Stores) / 4 / directory.Stores,
         // An empty inbox accepts a frame of any length.
         MaxInboxBytes = Fit(options, 256 << 20),
