@@ -58,7 +58,7 @@ internal sealed record Problem(ProblemCode Code, string Detail)
     {
         ProblemException e => e.Problem,
         JsonException e => new(ProblemCode.InvalidRequest, $"the body is invalid: {e.Message}"),
-        OutcomeUnknownException e => new(ProblemCode.OutcomeUnknown, e.Message) { Request = e.Request.ToString() },
+        OutcomeUnknownException e => new(ProblemCode.OutcomeUnknown, e.Message) { Request = e.Request.Session == 0 ? null : e.Request.ToString() },
         // The codes of passing failures promise that nothing was changed, or name a single write.
         PartialDeleteException e => Of(e.Failure) is { CanRetry: false, Outcome: ProblemOutcome.Refused } lasting
             ? lasting with { Detail = e.Message, Outcome = ProblemOutcome.Unknown } : new(ProblemCode.NotFinished, e.Message),

@@ -382,6 +382,10 @@ public sealed class KeyApiTests : IAsyncLifetime
         Assert.Equal((ProblemOutcome.Unknown, false), (lasting.Outcome, lasting.CanRetry));
     }
 
+    [Fact]
+    public void An_unknown_write_without_an_id_names_no_request() =>
+        Assert.Null(Problem.Of(new OutcomeUnknownException("lost", RaftKv.Hosting.Requests.TenantChecks.LostWrite)).Request);
+
     private static (HttpStatusCode, string) Outcome(Answer answer) => (answer.Status, answer.Text);
 
     private async Task<(List<string> Keys, bool HasMore)> ListAsync(string query)
