@@ -39,6 +39,9 @@ public static class PooledArrays
         }
     }
 
+    /// <summary>Returns true if the heap must be compacted before a long array of this length is allocated; null for never.</summary>
+    public static Func<int, bool>? MustCompactFor { get; set; }
+
     /// <summary>Sets the number of bytes kept for reuse, up to <see cref="MaxKeptBytes"/>.</summary>
     public static void SetLimit(long bytes)
     {
@@ -83,6 +86,8 @@ public static class PooledArrays
     /// <summary>Allocates an array with undefined content.</summary>
     public static byte[] Allocate(int length)
     {
+        if (length > Threshold && MustCompactFor?.Invoke(length) is true)
+            CompactHeap();
         byte[] array;
         try
         {
@@ -100,7 +105,7 @@ public static class PooledArrays
     }
 
     /// <summary>
-    /// Makes room for a large array that the runtime has refused. Kept arrays, the gaps between large arrays, and the free memory that the
+    /// Makes room for a large array that does not fit otherwise. Kept arrays, the gaps between large arrays, and the free memory that the
     /// runtime keeps for small objects all count against the limit of the heap. Stops all threads.
     /// </summary>
     internal static void CompactHeap()

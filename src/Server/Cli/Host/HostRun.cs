@@ -144,10 +144,12 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
         await opening;
     }
 
-    private static Timer LimitGarbage(List<RaftKvNode> started)
+    private static IDisposable LimitGarbage(List<RaftKvNode> started)
     {
         var budgets = started.ConvertAll(node => node.Runtime.Memory);
-        return GarbageLimit.Start(() => budgets.Sum(budget => budget.Limit - budget.BytesOf(MemoryPart.Pages)));
+        return GarbageLimit.Start(() => budgets.Sum(budget => budget.Limit) - Pages(), () => budgets[0].RoomForPages() - Pages());
+
+        long Pages() => budgets.Sum(budget => budget.BytesOf(MemoryPart.Pages));
     }
 
     /// <summary>Refuses addresses that conflict with each other.</summary>

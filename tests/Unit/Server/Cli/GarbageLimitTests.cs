@@ -1,4 +1,4 @@
-using RaftKv.Server.Cli.Processes;
+using RaftKv.Server.Cli;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Cli;
@@ -15,6 +15,15 @@ public sealed class GarbageLimitTests
     [Fact]
     public void Live_objects_above_the_limit_cause_another_collection_only_after_growth() =>
         Assert.Equal([160, 181], CollectedAt(160, 160, 170, 180, 181, 181));
+
+    [Theory]
+    [InlineData(10, new int[0])]
+    [InlineData(9, new[] { 2, 4 })]
+    public void Long_arrays_without_room_cause_a_compaction_after_each_16_MiB(int room, int[] expected)
+    {
+        var garbage = new GarbageLimit();
+        Assert.Equal(expected, Enumerable.Range(0, 6).Where(_ => garbage.ShouldCompact(10 << 20, room << 20)).ToArray());
+    }
 
     private static List<int> CollectedAt(params int[] sizes)
     {
