@@ -12,6 +12,9 @@ internal sealed class GarbageLimit
     /// <summary>Bytes of long arrays between two compactions. Fewer would not be worth the pause.</summary>
     private const long BytesBetweenCompactions = 16 << 20;
 
+    /// <summary>The heap in a container of 512 MiB. A larger one leaves enough memory beside it, and would take too long to compact.</summary>
+    private const long SmallHeap = 384 << 20;
+
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(250);
 
     private readonly Lock _gate = new();
@@ -26,7 +29,8 @@ internal sealed class GarbageLimit
     public static IDisposable Start(Func<long> limit, Func<long> room)
     {
         var garbage = new GarbageLimit();
-        PooledArrays.MustCompactFor = length => garbage.ShouldCompact(length, room());
+        if (GC.GetGCMemoryInfo().TotalAvailableMemoryBytes <= SmallHeap)
+            PooledArrays.MustCompactFor = length => garbage.ShouldCompact(length, room());
         return new Watch(new Timer(Check, null, Interval, Interval));
 
         void Check(object? state)
