@@ -2,6 +2,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Replicas;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
@@ -14,6 +15,7 @@ namespace RaftKv.Tests.Unit.Groups;
 public sealed class LongEntryTests : IDisposable
 {
     private const int Keys = 3_000, ValueBytes = 1_000, EntryBytes = Keys * ValueBytes;
+    private const uint OtherTenant = 7;
 
     private readonly ShardFixture _shard = new(longCommandBytes: 8 << 20, largeWriteBytes: 1 << 30);
     private readonly Replica[] _replicas;
@@ -63,6 +65,22 @@ public sealed class LongEntryTests : IDisposable
     }
 
     [Fact]
+    public void The_further_entry_of_a_tenant_does_not_delay_the_first_of_another()
+    {
+        RunUntil(() => _writes.All(write => write.CompletedAt >= 0));
+        var added = Ask(4, OtherTenant, static into => SetPartitionCommand.Encode(into, default));
+        RunUntil(() => added.CompletedAt >= 0);
+        // It takes many slices, and leaves room for a long entry.
+        var slow = Put(2, keys: 30_000, valueBytes: 1);
+        RunUntil(() => _replicas[0].Machine.IsInSlices);
+        var further = Put(3, Keys, ValueBytes);
+        RunUntil(() => _replicas[1].Machine.IsInSlices);
+        Put(4, Keys, ValueBytes, OtherTenant);
+        RunUntil(() => _replicas[2].Machine.IsInSlices);
+        Assert.Equal((-1, -1), (slow.CompletedAt, further.CompletedAt));
+    }
+
+    [Fact]
     public void A_removed_replica_delays_none_of_them()
     {
         _shard.Shard.Remove(_replicas[1], "moved");
@@ -70,15 +88,21 @@ public sealed class LongEntryTests : IDisposable
         Assert.Equal((byte)ResultStatus.Ok, _writes[^1].Result.Span[0]);
     }
 
-    private ShardFixture.TestOperation Put(uint group, int keys, int valueBytes)
+    private ShardFixture.TestOperation Put(uint group, int keys, int valueBytes, uint partition = 0)
     {
         var value = new byte[valueBytes];
         var puts = Enumerable.Range(0, keys).Select(i => (Action<PooledBuffer>)(into => PutCommand.Encode(into, BitConverter.GetBytes(i), value)));
+        return Ask(group, partition, StreamDriver.Batch([.. puts]));
+    }
+
+    private ShardFixture.TestOperation Ask(uint group, uint partition, Action<PooledBuffer> encode)
+    {
         var operation = new ShardFixture.TestOperation
         {
-            Route = new PartitionRoute(group, 0), Kind = OperationKind.Write, Deadline = _shard.Now + 60_000_000_000, Shard = _shard.Shard,
+            Route = new PartitionRoute(group, partition), Kind = OperationKind.Write, Deadline = _shard.Now + 60_000_000_000, Shard = _shard.Shard,
         };
-        StreamDriver.Batch([.. puts])(operation.Command);
+        encode(operation.Command);
+        CommandEnvelope.SetPartition(operation.Command.WritableSpan, partition);
         _shard.Shard.Inbox.Post(operation);
         return operation;
     }

@@ -282,22 +282,22 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
             start = start with { Time = context.Queue.ChargeOverhead(replica.Group, start.Payer, start.Time, context.Queue.StartTiming()) };
         else
             context.Queue.ChargeAttempt(replica.Group, start.Payer, start.Time);
-        replica.RunInSlices(CreateLongCommand(effects, entry, start, isSeries));
+        RunInSlices(effects, entry, start, isSeries);
         _lastCharge = null;
     }
 
-    private LongCommand CreateLongCommand(RaftEffects effects, LogEntry entry, EntryStart start, bool isSeries)
+    private void RunInSlices(RaftEffects effects, LogEntry entry, EntryStart start, bool isSeries)
     {
-        var payload = entry.Payload.Span;
-        var staysInLog = !isSeries && payload.Length > CommandEnvelope.Size && context.LongCommands.MustStayInLog(payload.Length);
+        var payload = entry.Payload;
+        var isLong = !isSeries && payload.Length > CommandEnvelope.Size && context.LongCommands.IsLong(payload.Length);
         // The callbacks must not keep the memory of a long entry from the garbage collector.
         if (!isSeries)
             entry = entry with { Payload = default };
-        return new LongCommand(Machine, staysInLog ? payload[..CommandEnvelope.Size] : payload)
+        replica.RunInSlices(new LongCommand(Machine, isLong ? payload.Span[..CommandEnvelope.Size] : payload.Span)
         {
             IsEntry = true,
             Payer = start.Payer,
-            ReadEntry = staysInLog ? () => ReadAgain(entry.Index) : null,
+            ReadEntry = isLong ? () => payload.IsEmpty ? ReadAgain(entry.Index) : payload : null,
             Run = isSeries ? command => ApplySeries(effects, command, ref entry, ref start) : command => ApplyInSlices(command, entry),
             OnEnded = command =>
             {
@@ -307,7 +307,9 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
                 else
                     OnApplied(copy, command.Result, start, command.ChargedTime);
             },
-        };
+        });
+        // If the entry has not begun, it waits in the log. The cache may release this memory.
+        payload = default;
     }
 
     private ReadOnlyMemory<byte> ReadAgain(ulong index)

@@ -36,6 +36,8 @@ internal sealed class CommandRoom(NodeConfiguration configuration)
     /// </summary>
     public bool HasRoomForLongEntry(long others) => others <= configuration.MaxLongCommandBytes / 4;
 
+    public bool HasEntryOf(uint tenant) => FindFirst(tenant, isEntry: true) is not null;
+
     public Place Add(uint tenant, bool isEntry)
     {
         var place = new Place(tenant, isEntry) { IsFirst = FindFirst(tenant, isEntry) is null };

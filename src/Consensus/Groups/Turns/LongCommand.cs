@@ -21,7 +21,7 @@ internal sealed class LongCommand : IDisposable
 
     public PooledBuffer Command { get; } = new();
 
-    /// <summary>Reads an entry that waits in the log. Until then, <see cref="Command"/> has only its envelope. Null for a whole command.</summary>
+    /// <summary>Reads a long entry when it begins. Until then, <see cref="Command"/> has only its envelope. Null for a whole command.</summary>
     public Func<ReadOnlyMemory<byte>>? ReadEntry { get; set; }
 
     public PooledBuffer Result { get; } = new();
@@ -57,7 +57,7 @@ internal sealed class LongCommand : IDisposable
 
     public CommandKind Kind => CommandEnvelope.Kind(Command.Span);
 
-    /// <summary>Copies an entry that has waited in the log.</summary>
+    /// <summary>Replaces the envelope of a long entry by the whole entry.</summary>
     public void CopyEntry()
     {
         if (ReadEntry is null)

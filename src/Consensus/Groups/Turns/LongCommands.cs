@@ -38,7 +38,7 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     public bool IsAnyRunning => _running.Count > 0;
 
     /// <summary>Estimated memory of all commands, with the copies of long entries.</summary>
-    public long MemoryBytes => _room.Bytes + CountLongEntries(countsHandlers: true);
+    public long MemoryBytes => _room.Bytes + CountLongEntries(countsAll: true);
 
     /// <summary>When <see cref="RunSlices"/> must be called next. A command that computes or reads the disk wakes the shard by itself.</summary>
     public long NextDeadline
@@ -53,11 +53,8 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
         }
     }
 
-    private bool HasRoomForLongEntry => _room.HasRoomForLongEntry(CountLongEntries(countsHandlers: false));
-
-    /// <summary>True if an entry of this length has to wait in the log. Its command then needs <see cref="LongCommand.ReadEntry"/>.</summary>
-    public bool MustStayInLog(int length) =>
-        _room.IsLong(length) && (!HasRoomForLongEntry || _waiting.Exists(static waiting => waiting.ReadEntry is not null));
+    /// <inheritdoc cref="CommandRoom.IsLong"/>
+    public bool IsLong(int length) => _room.IsLong(length);
 
     /// <summary>
     /// Adds a command and takes ownership of it. Returns true if it has ended already: an entry gets its first slice at once, which is
@@ -193,7 +190,7 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
     private long FindStart(LongCommand command)
     {
         var tenant = TenantOf(command);
-        if (_isStopped || !_room.HasThread(tenant, command.IsEntry) || (command.ReadEntry is not null && !HasRoomForLongEntry))
+        if (_isStopped || !_room.HasThread(tenant, command.IsEntry) || (command.ReadEntry is not null && !HasRoomForLongEntry(tenant)))
             return long.MaxValue;
         var oldest = context.Now;
         foreach (var running in _running)
@@ -201,19 +198,21 @@ internal sealed class LongCommands(ShardContext context, IStateStore store, IClo
         return _pause.FindStart(tenant, command.Kind, oldest);
     }
 
-    /// <summary>Returns the bytes of the long entries that were copied.</summary>
-    /// <param name="countsHandlers">False to leave out those in the handler of a custom command, which may block for any time.</param>
-    private long CountLongEntries(bool countsHandlers)
+    /// <summary>A tenant's further entries, and handlers, can stand still for any time. So they delay no tenant's first entry.</summary>
+    private bool HasRoomForLongEntry(uint tenant) => _room.HasRoomForLongEntry(CountLongEntries(countsAll: _room.HasEntryOf(tenant)));
+
+    /// <summary>Returns the bytes of the long entries that run.</summary>
+    private long CountLongEntries(bool countsAll)
     {
         var bytes = 0L;
-        foreach (var command in _waiting)
-            bytes += BytesOf(command);
         foreach (var running in _running)
-            bytes += countsHandlers || !running.Command.Machine.HasReachedHandler ? BytesOf(running.Command) : 0;
-        return bytes;
+        {
+            var (command, length) = (running.Command, running.Command.Command.Length);
+            if (command.IsEntry && IsLong(length) && (countsAll || (running.Place.IsFirst && !command.Machine.HasReachedHandler)))
+                bytes += length;
+        }
 
-        long BytesOf(LongCommand command) =>
-            command is { IsEntry: true, ReadEntry: null } && _room.IsLong(command.Command.Length) ? command.Command.Length : 0;
+        return bytes;
     }
 
     private void BeginWaiting()
