@@ -6,8 +6,8 @@ namespace RaftKv.Consensus.Placement;
 /// Assigns the replicas of data groups to nodes: as many as the replication factor, spread over the zones, with about the same number of
 /// groups and the same load on each node. The leader of the meta group writes the result to the catalogue, and the
 /// leaders of the groups carry it out. Pure.
-/// Invariant: a group loses replicas only if the replication factor is reduced, not because nodes are missing
-/// (ReplicaPlannerProperties).
+/// Invariant: a group loses replicas only if the replication factor is reduced, not because nodes are missing. Only two replicas,
+/// which are less available than one, become one (ReplicaPlannerProperties).
 /// Invariant: balancing ends. Without repairs, replicas move only to better zones, or if one node has two groups more than another, or
 /// clearly more load (ReplicaPlannerProperties).
 /// Invariant: each group ends in the best zones that the connected nodes allow, and balancing moves it to no worse ones (ZoneProperties).
@@ -182,7 +182,15 @@ public static class ReplicaPlanner
         private List<ulong> Repaired(DataGroup group)
         {
             // A lack of nodes does not reduce the number of replicas. A lower replication factor does.
-            var count = Math.Max(_replicaCount, Math.Min(group.Replicas.Count, _map.ReplicationFactor));
+            var replicas = Repaired(group, Math.Max(_replicaCount, Math.Min(group.Replicas.Count, _map.ReplicationFactor)));
+            // Two voters stop at the loss of either. So the group stays on one node, the oldest of its own, until it can have three.
+            if (replicas.Count != 2 || (group.Replicas.Count > 1 && _replicaCount > 1))
+                return replicas;
+            return replicas.Where(_connected.Contains).OrderByDescending(group.Replicas.Contains).Take(1).ToList() is [_] one ? one : replicas;
+        }
+
+        private List<ulong> Repaired(DataGroup group, int count)
+        {
             // If replicas are removed, the connected ones stay.
             var kept = Rank(group.Replicas.Where(_eligible.Contains), group.Number).ToList();
             var chosen = Zones.Choose(count, kept.Where(_connected.Contains), kept, Rank(_connected, group.Number));

@@ -36,7 +36,10 @@ public class ReplicaPlannerProperties
                 var moving = next.Groups.Where(g => g.Former.Count > 0).ToList();
                 if (moving.Count > 2 && moving.Sum(g => g.Load) > ReplicaPlanner.MaxMovingLoad)
                     return false;
-                if (next.Groups.Zip(map.Groups).Any(g => g.First.Replicas.Count < Math.Min(g.Second.Replicas.Count, map.ReplicationFactor)))
+                if (next.Groups.Zip(map.Groups).Any(g => g.First.Replicas.Count < Math.Min(g.Second.Replicas.Count, map.ReplicationFactor)
+                    && g.Second.Replicas.Count != 2))
+                    return false;
+                if (next.Groups.Zip(map.Groups).Any(g => g.First.Replicas.Count == 2 && g.Second.Replicas.Count != 2))
                     return false;
                 // A moving group names its former nodes until it has arrived.
                 if (next.Groups.Zip(map.Groups).Any(g => g.First != g.Second && !g.Second.Replicas.All(g.First.Former.Contains)))
@@ -143,6 +146,25 @@ public class ReplicaPlannerProperties
         while (ReplicaPlanner.Next(map, Nodes(4)) is var next && next != map)
             map = Arrived(next);
         Assert.Equal(6, map.Groups.Count(g => g.Replicas.Contains(1UL)));
+    }
+
+    [Fact]
+    public void A_single_voter_stays_alone_until_three_nodes_are_connected()
+    {
+        var map = GroupMap.CreateFirst(8, 1).WithReplicationFactor(3);
+        Assert.Same(map, ReplicaPlanner.Next(map, [.. Nodes(2), new PlacementNode(3, false, false)]));
+        while (ReplicaPlanner.Next(map, Nodes(3)) is var next && next != map)
+            map = Arrived(next);
+        Assert.All(map.Groups, g => Assert.Equal([1UL, 2UL, 3UL], g.Replicas));
+    }
+
+    /// <summary>Version 0.5 could leave groups in this state.</summary>
+    [Fact]
+    public void Two_voters_without_a_third_node_become_one()
+    {
+        var map = new GroupMap(1, 2, 3, [DataGroup.New(1, 1, [1, 2]), DataGroup.New(2, 1, [1, 2])]);
+        Assert.Same(map, ReplicaPlanner.Next(map, [.. Nodes(1), new PlacementNode(2, false, false)]));
+        Assert.All(ReplicaPlanner.Next(map, Nodes(2)).Groups, g => Assert.Equal([1UL], g.Replicas));
     }
 
     [Fact]
