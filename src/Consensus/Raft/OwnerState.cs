@@ -32,8 +32,8 @@ public sealed class OwnerState
     public bool IsShortOfSpace { get; set; }
 
     /// <summary>
-    /// True before the node stops. The replica then starts no election, which the next leader would have to repeat. A
-    /// single voter still campaigns: no other replica could lead.
+    /// True before the node stops. The replica then campaigns only after the other voters have had an election timeout for it,
+    /// because its election would have to be repeated.
     /// </summary>
     public bool IsStopping { get; set; }
 

@@ -14,7 +14,8 @@ namespace RaftKv.Consensus.Raft;
 /// Invariant: a candidate leads only after its own vote is durable (RaftSafetyTests). Otherwise it could lead the
 /// same term twice.
 /// Invariant: the target of a transfer that cannot lead refuses at once, so proposals do not wait (LeadershipTests).
-/// Invariant: a node that stops starts no election, so nodes that stop together do not raise the term (LeadershipTests).
+/// Invariant: a node that stops campaigns late, so nodes that stop together do not raise the term, and a draining one leaves no majority
+/// without a leader (LeadershipTests).
 /// </summary>
 internal sealed class Election
 {
@@ -36,6 +37,9 @@ internal sealed class Election
     // Silences of the leader, each named by its start: the one during which the leader was asked, and the one during which it has answered.
     private long? _askedSilence;
     private long? _answeredSilence;
+
+    // The last silence in which this replica wanted to campaign while its node was stopping, and the time from which it may.
+    private (long Silence, long End)? _stoppingWait;
 
     public Election(RaftState state)
     {
@@ -80,7 +84,7 @@ internal sealed class Election
     /// <summary>Starts a pre-vote, because the election timer has expired or the owner has requested an election.</summary>
     public void Campaign()
     {
-        if (_state.Role == RaftRole.Leader || !_state.CanCampaign)
+        if (_state.Role == RaftRole.Leader || !_state.CanCampaign || MustLetOthersCampaign())
         {
             _state.Timer.OnPreVoteSent(_state.Now, canWin: false);
             return;
@@ -108,7 +112,7 @@ internal sealed class Election
     /// </summary>
     public void OnTimeoutNow(ulong leader)
     {
-        if (_state.Owner.CanLead && _state.CanCampaign)
+        if (_state.AcceptsLeadership)
         {
             RequestVotes(transfer: true);
             return;
@@ -230,8 +234,20 @@ internal sealed class Election
     {
         // After a lost pre-vote the election timer starts the next one. No term has changed, and voters may decide
         // otherwise next time.
-        if (Quorums.Tally(_state.Configuration, _voteOf) == VoteResult.Won && _state.CanCampaign && !MayRivalBeCandidate)
+        if (Quorums.Tally(_state.Configuration, _voteOf) == VoteResult.Won && _state.CanCampaign && !MustLetOthersCampaign() && !MayRivalBeCandidate)
             RequestVotes(transfer: false);
+    }
+
+    /// <summary>
+    /// A stopping replica leaves the election to the others for a while. It may have the only log that can win, and its node may drain for long.
+    /// </summary>
+    private bool MustLetOthersCampaign()
+    {
+        if (!_state.Owner.IsStopping || !OtherVoters().Any())
+            return false;
+        if (_stoppingWait?.Silence != _state.Follower.HeardAt)
+            _stoppingWait = (_state.Follower.HeardAt, _state.Now + _state.Options.ElectionTimeout);
+        return _state.Now < _stoppingWait.Value.End;
     }
 
     private void RequestVotes(bool transfer)

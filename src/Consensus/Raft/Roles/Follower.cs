@@ -174,7 +174,7 @@ internal sealed class Follower(RaftState state)
         var response = state.Outbox.Heartbeats.RentResponse();
         (response.From, response.To, response.Term) = (state.Self, leader, state.Term);
         (response.SentAtEcho, response.ReadRound, response.IsQuiesced) = (sentAt, readRound, IsQuiescent);
-        response.CanLead = state.Owner.CanLead && state.CanCampaign;
+        response.CanLead = state.AcceptsLeadership;
         response.IsShortOfSpace = state.Owner.IsShortOfSpace;
         response.StateMark = state.Owner.StateMark;
         response.StateRequest = state.Owner.IsLeaderUpgraded ? state.Owner.StateRequest : StateRequest.None;

@@ -105,8 +105,10 @@ internal sealed class RaftState
     /// that configuration is committed: it can be the only one with a complete log. It then leads without counting
     /// itself (thesis 4.2.2).
     /// </summary>
-    public bool CanCampaign => !IsWithdrawn && Configurations.IsVoterInAny(Self) && !Follower.IsInstallingSnapshot
-        && (!Owner.IsStopping || (Configuration is { IsJoint: false, Voters.Count: 1 } && Configuration.IsVoter(Self)));
+    public bool CanCampaign => !IsWithdrawn && Configurations.IsVoterInAny(Self) && !Follower.IsInstallingSnapshot;
+
+    /// <summary>True if a leader may transfer its leadership to this replica.</summary>
+    public bool AcceptsLeadership => Owner is { CanLead: true, IsStopping: false } && CanCampaign;
 
     public void AdvanceTime(long now)
     {

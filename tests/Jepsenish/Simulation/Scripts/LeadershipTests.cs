@@ -104,6 +104,24 @@ public sealed class LeadershipTests
         stage.Start(leader);
     });
 
+    [Fact]
+    public void Draining_nodes_replace_a_leader_that_is_killed() => Stage.Play(Stage.Nodes(3), stage =>
+    {
+        var leader = stage.AwaitLeader();
+        var others = stage.Others(leader).ToList();
+        foreach (var other in others)
+            other.Process!.Node.Runtime.Shutdown.PrepareStop();
+        stage.Pass(Second);
+        stage.Kill(leader);
+        var killedAt = stage.Now;
+        stage.AwaitLeader(otherThan: leader);
+        Stage.Assert(stage.Now - killedAt < 2 * Second, $"the election took {Show(stage.Now - killedAt)}");
+        foreach (var other in others)
+            stage.Kill(other);
+        foreach (var machine in stage.Machines)
+            stage.Start(machine);
+    });
+
     /// <summary>Otherwise the node would start the log time without the wall clocks of nodes that start together with it.</summary>
     [Fact]
     public void The_only_voter_of_a_group_leaves_the_other_nodes_time_to_start() => Stage.Play(Stage.Nodes(2), stage =>
