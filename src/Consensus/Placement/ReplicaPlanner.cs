@@ -82,9 +82,16 @@ public static class ReplicaPlanner
         private ZoneLayout Zones => _map.Layout;
 
         /// <summary>Earlier steps come first. With one replica per group, a second node would only add another node whose failure matters.</summary>
-        private bool CanImprove => Changed.Count == 0 && _replicaCount >= Math.Min(_map.ReplicationFactor, ReplicaPlacement.SmallestFactor);
+        private bool CanImprove => Changed.Count == 0 && _replicaCount >= FewestSpread;
 
-        public IReadOnlyList<ulong> Choose(uint group) => [.. Zones.Choose(_replicaCount, Rank(_connected, group), Rank(_eligible, group)).Order()];
+        /// <summary>Groups with fewer replicas stay together on one node.</summary>
+        private int FewestSpread => Math.Min(_map.ReplicationFactor, ReplicaPlacement.SmallestFactor);
+
+        /// <summary>True if the groups still have one replica, because the third node has not connected.</summary>
+        private bool AwaitsThirdNode => _replicaCount > 1 && _connected.Count is 1 or 2 && _map.Groups.All(g => g.Replicas.Count == 1);
+
+        public IReadOnlyList<ulong> Choose(uint group) => AwaitsThirdNode ? [Rank(_connected, group).Last()]
+            : [.. Zones.Choose(_replicaCount, Rank(_connected, group), Rank(_eligible, group)).Order()];
 
         public void Repair()
         {
@@ -205,7 +212,7 @@ public static class ReplicaPlanner
 
         /// <summary>A group that misses a replica keeps its running ones. Its quorum would otherwise depend on the node that has just come.</summary>
         private bool CanExchange(DataGroup group, ulong from, ulong to) =>
-            KeepsSpread(group, from, to) && group.Replicas.All(n => n == from || _connected.Contains(n));
+            group.Replicas.Count >= FewestSpread && KeepsSpread(group, from, to) && group.Replicas.All(n => n == from || _connected.Contains(n));
 
         /// <summary>True if only the first node holds the group, and its zones are no worse with the second node instead.</summary>
         private bool KeepsSpread(DataGroup group, ulong from, ulong to) => group.Replicas.Contains(from) && !group.Replicas.Contains(to)

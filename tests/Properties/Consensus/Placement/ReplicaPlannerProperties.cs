@@ -152,7 +152,9 @@ public class ReplicaPlannerProperties
     public void A_single_voter_stays_alone_until_three_nodes_are_connected()
     {
         var map = GroupMap.CreateFirst(8, 1).WithReplicationFactor(3);
-        Assert.Same(map, ReplicaPlanner.Next(map, [.. Nodes(2), new PlacementNode(3, false, false)]));
+        PlacementNode[] nodes = [.. Nodes(2), new PlacementNode(3, false, false)];
+        Assert.Same(map, ReplicaPlanner.Next(map, nodes));
+        Assert.Equal([1UL], ReplicaPlanner.ChooseNodes(map, nodes));
         while (ReplicaPlanner.Next(map, Nodes(3)) is var next && next != map)
             map = Arrived(next);
         Assert.All(map.Groups, g => Assert.Equal([1UL, 2UL, 3UL], g.Replicas));
