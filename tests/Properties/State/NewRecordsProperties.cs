@@ -74,9 +74,8 @@ public class NewRecordsProperties
                 2 => new PartitionQuota(0, 0, MaxValueBytes: random.Between(50, 1000)),
                 _ => default,
             };
-            var (ceiling, isGuarded) = (random.Chance(300) ? random.Between(20_000, 90_000) : 1 << 28, random.Chance(200));
+            var isGuarded = random.Chance(200);
             Apply(into => SetPartitionCommand.Encode(into, quota));
-            Apply(into => SetMemoryCeilingCommand.Encode(into, ceiling));
             Apply(into => SetGuardCommand.Encode(into, "key 1"u8, "lock"u8, isGuarded));
         }
 
@@ -87,6 +86,32 @@ public class NewRecordsProperties
                 (single.Machine.PresentState, single.Machine.TouchedBytes, single.Machine.Accesses),
                 (quick.Machine.PresentState, quick.Machine.TouchedBytes, quick.Machine.Accesses));
         }
+    }
+
+    [Fact]
+    public void Ascending_puts_reach_the_memory_ceiling_at_the_same_key_as_single_ones()
+    {
+        using var quick = new CommandDriver();
+        using var single = new CommandDriver(interpose: state => new StateWithoutGaps(state));
+        using var part = new PooledBuffer();
+        var outcomes = new[] { quick, single }.Select(driver =>
+        {
+            driver.Apply(into => SetFeatureLevelCommand.Encode(into, FeatureLevel.Current));
+            driver.Apply(into => SetMemoryCeilingCommand.Encode(into, Engine.State.Execution.MemoryCeiling.Lowest));
+            var result = driver.Apply(into =>
+            {
+                var batch = new BatchBuilder(into, allOrNothing: true);
+                for (var i = 0; i < 8_000; i++)
+                {
+                    part.Clear();
+                    PutCommand.Encode(part, System.Text.Encoding.UTF8.GetBytes($"key {i:D6}"), new byte[1_000]);
+                    batch.Add(part.Span);
+                }
+            });
+            Assert.Equal(((byte)ResultStatus.LimitExceeded, 0), (result[0], driver.State.Count(Keyspace.User)));
+            return (driver.Machine.PresentState, driver.Machine.TouchedBytes, driver.Machine.Accesses);
+        }).ToList();
+        Assert.Equal(outcomes[1], outcomes[0]);
     }
 
     /// <summary>Encodes mostly plain puts of ascending keys, and returns the number of commands.</summary>
