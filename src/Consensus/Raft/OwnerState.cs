@@ -66,7 +66,7 @@ public sealed class OwnerState
     /// </summary>
     public ulong LogTimeTerm { get; set; }
 
-    /// <summary>True until the replica has once applied its leader's log. The leader learns of it as of <see cref="IsWarmingUp"/>.</summary>
+    /// <summary>True until the replica has once kept up with its leader. The leader learns of it as of <see cref="IsWarmingUp"/>.</summary>
     internal bool IsReplaying { get; set; }
 
     /// <summary>True from the moment at which the owner notices an outage of a group with locks, until it proposes its report.</summary>

@@ -601,7 +601,7 @@ internal sealed class Replica : IReplicaAccess
         if (Core.IsConfigurationCommitted)
             View.CommittedConfiguration = Core.Configuration;
         _lag.Update(Core.LastIndex, applied.Index, leads: Leader == Node, _context.Now);
-        if (Core.Owner.IsReplaying && _lag.HasCaughtUp)
+        if (Core.Owner.IsReplaying && _lag.IsInStep)
         {
             Core.OnReplayed();
             if (Core.IsQuiescent)
