@@ -1,5 +1,6 @@
 using System.IO.Hashing;
 using DotNext.Net.ConsistentHash;
+using RaftKv.Consensus.Groups;
 
 namespace RaftKv.Consensus.Placement;
 
@@ -57,13 +58,5 @@ public static class KeyPartitioner
     /// Returns the hash tag of a key: the bytes between the first <c>{</c> and the next <c>}</c>. Returns the whole
     /// key if there are none.
     /// </summary>
-    public static ReadOnlySpan<byte> TagOf(ReadOnlySpan<byte> key)
-    {
-        var brace = key.IndexOf((byte)'{');
-        if (brace < 0)
-            return key;
-        var rest = key[(brace + 1)..];
-        var length = rest.IndexOf((byte)'}');
-        return length > 0 ? rest[..length] : key;
-    }
+    public static ReadOnlySpan<byte> TagOf(ReadOnlySpan<byte> key) => KeyTag.Of(key);
 }

@@ -11,6 +11,10 @@ namespace RaftKv.Consensus.Tenants;
 /// <param name="IsPinned">True if the partition stays in its group regardless of the ring.</param>
 public record struct TenantPartition(uint Number, uint Group, int Divisions = 0, bool IsPinned = false)
 {
+    /// <summary>True if the cluster has chosen the group instead of the ring, and may choose again. Set from feature level 6 on.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsPlaced { get; init; }
+
     /// <summary>Fields that this program does not know, for the JSON reader; null if there are none.</summary>
     [JsonExtensionData]
     public UnknownFields? Unknown { get; set; }

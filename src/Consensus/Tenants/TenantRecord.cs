@@ -51,6 +51,9 @@ public sealed record TenantRecord : CatalogueObject
     [JsonPropertyName("wanted")]
     public int TargetPartitionCount { get; init; }
 
+    /// <summary>Number of partitions up to which the cluster may split the tenant by itself; 0 if it must not.</summary>
+    public int MaxPartitionCount { get; init; }
+
     /// <summary>Maximum bytes of keys and values in all partitions; 0 for no limit.</summary>
     public long MaxBytes { get; init; }
 
@@ -135,7 +138,8 @@ public sealed record TenantRecord : CatalogueObject
     public PartitionQuota QuotaOf(TenantPartition partition)
     {
         var parts = (long)InitialPartitionCount << partition.Divisions;
-        return new(Share(MaxBytes), Share(MaxKeys), MaxValueBytes, GuardsNeedTags: Math.Max(Partitions.Count, TargetPartitionCount) > 1)
+        var canBeSplit = Partitions.Count > 1 || TargetPartitionCount > 1 || MaxPartitionCount > 1;
+        return new(Share(MaxBytes), Share(MaxKeys), MaxValueBytes, GuardsNeedTags: canBeSplit)
         {
             MaxElements = Share(MaxElements),
         };

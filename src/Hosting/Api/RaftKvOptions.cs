@@ -486,6 +486,14 @@ public sealed class RaftKvOptions
     [Setting("Keeps the cluster's feature level until an operator raises it, so that all nodes can return to the previous version")]
     public bool ManualUpgrade { get; set; }
 
+    /// <summary>Keeps the cluster from moving and splitting partitions for their load or size. Defaults to false.</summary>
+    /// <remarks>
+    /// Give it to all nodes. Partitions stay where they are, and new ones follow only the weights of the groups. Replicas and leaders still
+    /// move. See docs/guide/balancing.md.
+    /// </remarks>
+    [Setting("Keeps the cluster from moving and splitting partitions for their load or size")]
+    public bool ManualPlacement { get; set; }
+
     /// <summary>
     /// Number above which all new revisions and fencing tokens lie, for a cluster whose clocks are or were wrong. Defaults to 0.
     /// Allowed: 0 to 8700000000000000.
@@ -585,6 +593,9 @@ public sealed class RaftKvOptions
 
     /// <summary>The feature level of a new cluster, as an earlier version would choose it; null for the current one. For tests.</summary>
     internal int? FoundingLevel { get; set; }
+
+    /// <summary>The scale of automatic moves and splits. For tests.</summary>
+    internal Consensus.Tenants.Balancing.BalanceLimits Balancing { get; set; } = new();
 
     /// <summary>Memory from which the default sizes of queues follow. A small <see cref="MemoryBytes"/> acts like a small process.</summary>
     internal long SizingBytes => MemoryBytes > 0 && MemoryBytes < MemoryDefaults.Available / 2 ? 2 * MemoryBytes : MemoryDefaults.Available;

@@ -98,6 +98,10 @@ public sealed record ClusterDescription(IReadOnlyList<NodeDescription> Nodes, ui
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public BackupDescription? Backups { get; init; }
 
+    /// <summary>The partitions that the cluster has moved or split by itself, and what it waits for; null if there is neither.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public BalancingDescription? Balancing { get; init; }
+
     /// <summary>The id for operators, with that of the backups if those have begun under another one; null without an id.</summary>
     internal string? IdSummary => Id is null || (Backups?.Cluster ?? Id) == Id ? Id : $"{Id} (its backups continue those of {Backups!.Cluster})";
 

@@ -66,6 +66,7 @@ internal sealed class NodeParts
             Routers = Routers,
         };
         Tenants = new TenantParts(Catalogue, clients, _link.FindRing, Audit);
+        Tenants.Partitions.ShouldSpread = !Options.ManualPlacement;
         Members = new MemberDirectory(Catalogue, _link, Options, Audit, context);
         Groups = new GroupCatalogue(Catalogue, _link, Members, Tenants, Options.ReplicationFactor, Audit);
         Transactions = new TransactionDirectory(_starting, Groups, Catalogue, Options.RequestTimeout);

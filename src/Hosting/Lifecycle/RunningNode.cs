@@ -5,6 +5,7 @@ using RaftKv.Consensus.Raft;
 using RaftKv.Engine;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Cluster.Balancing;
 using RaftKv.Hosting.Commands;
 using RaftKv.Hosting.Metrics;
 using RaftKv.Hosting.Node;
@@ -42,6 +43,8 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     private readonly MembershipKeeper _membership;
     private readonly EmptyFounderKeeper _founder;
     private readonly RefusedTenants _refusedTenants;
+    private readonly LoadReports _loadReports;
+    private readonly BalanceStatus _balancing;
     private readonly ReadinessKeeper _readiness;
     private readonly SingleNodeStart? _singleStart;
     private readonly KeeperLoop _keepers;
@@ -77,6 +80,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         Runtime.Refusals.HasServed = _membership.HasServed;
         _founder = new EmptyFounderKeeper(open, node.Catalogue, node.Options);
         _refusedTenants = new RefusedTenants(node.Catalogue, Runtime);
+        (_loadReports, _balancing) = (new LoadReports(Runtime, node.Options), new BalanceStatus(node.Catalogue));
         _readiness = new ReadinessKeeper(Open, () => DescribeReadiness().Explain(Describe()), _timer, firstReady, _logger)
         {
             Restored = node.Tenants.Clients.Restored,
@@ -211,6 +215,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
                 node => runtime.IsConnected(node) && (runtime.ProblemOf(node) is null || runtime.LacksOnlyMemory(node))),
             Memory = MemoryDescription.Of(runtime.Memory),
             Backups = _node.Backups.Registry.Describe(),
+            Balancing = _balancing.Description,
             Scrub = _scrubber is { BytesPerSecond: > 0 } scrubber
                 ? new ScrubDescription
                 {
@@ -321,6 +326,8 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             absences,
             new PlacementKeeper(_node.Groups, _membership, absences, Open, options.ReplaceLostNodesAfter, _logger),
             new LoadKeeper(_node.Groups, Runtime, Number),
+            _loadReports,
+            _balancing,
             new UpgradeKeeper(_node.Members.Upgrade, Open, _logger),
             new UpgradeWaitKeeper(Runtime, _logger),
             new FailoverKeeper(Failovers, Runtime),
@@ -337,6 +344,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     [
         new CatalogueKeeper(_node.Tenants.Administration),
         new PartitionKeeper(_node.Tenants.Moves, _node.Tenants.Splits, Runtime, Runtime.LongestCommand, _stopping),
+        new BalanceKeeper(_node.Tenants, _loadReports, Runtime, _node.Options.Balancing, _logger),
         new DatabaseQuotas(_node.Tenants.Databases),
         new RestoreKeeper(_node.Catalogue, new RestoreParts(_node.Tenants).Records),
         new StrandedTransactionKeeper(_node.Tenants, Number, () => Runtime.Groups, _logger),

@@ -98,7 +98,7 @@ internal sealed class MoveRequests(Catalogue catalogue, TenantPartitions partiti
             var lastRestore = await catalogue.CheckNotRestoredAsync(name, cancellationToken).ConfigureAwait(false);
             update.Require(key, revision).Require(moveKey, noted)
                 .Require(CatalogueKeys.Groups, groups).Require(CatalogueKeys.LastRestore, lastRestore)
-                .Put(key, record.With(partition, found with { IsPinned = isPinned }).Write());
+                .Put(key, record.With(partition, found with { IsPinned = isPinned, IsPlaced = false }).Write());
             if (!goesThere && (!move.IsStaying || earlier is not null))
                 update.Put(moveKey, move.Write());
             return move;

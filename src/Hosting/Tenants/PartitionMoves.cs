@@ -66,7 +66,7 @@ internal sealed class PartitionMoves(Catalogue catalogue, GroupRequests requests
         return (count, (int)transactions.Keys);
     }
 
-    /// <summary>Returns a move for each partition that is neither pinned nor lost, and is in another group than the ring assigns.</summary>
+    /// <summary>Returns a move for each partition that follows the ring, is not lost, and is in another group than the ring assigns.</summary>
     public async IAsyncEnumerable<PartitionMoveRecord> FindDisplacedAsync(
         HashRing ring, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
@@ -76,7 +76,7 @@ internal sealed class PartitionMoves(Catalogue catalogue, GroupRequests requests
             for (var i = 0; i < record.Partitions.Count; i++)
             {
                 var partition = record.Partitions[i];
-                if (!IsPinned(partition, ring) && ring.GroupOf(partition.Number) is var to && to != partition.Group
+                if (FollowsRing(partition, ring) && ring.GroupOf(partition.Number) is var to && to != partition.Group
                     && !requests.IsGivenUp(partition.Group))
                     yield return new PartitionMoveRecord(
                         entry.Name, record.Id, partition.Number, i, partition.Group, to);
@@ -85,10 +85,17 @@ internal sealed class PartitionMoves(Catalogue catalogue, GroupRequests requests
     }
 
     /// <summary>
-    /// Records a move that follows from the ring, unless the partition moves already or is pinned, or the tenant has
+    /// Records a move that follows from the ring, unless the partition moves already or no longer follows it, or the tenant has
     /// changed.
     /// </summary>
-    public async Task<bool> TryBeginMoveAsync(PartitionMoveRecord move, CancellationToken cancellationToken)
+    public Task<bool> TryBeginMoveAsync(PartitionMoveRecord move, CancellationToken cancellationToken) =>
+        TryBeginAsync(move, isPlaced: false, new CatalogueUpdate(), cancellationToken);
+
+    /// <summary>Likewise records a move that the cluster has planned, in one entry with other writes, unless the partition is pinned.</summary>
+    public Task<bool> TryPlaceAsync(PartitionMoveRecord move, CatalogueUpdate update, CancellationToken cancellationToken) =>
+        TryBeginAsync(move, isPlaced: true, update, cancellationToken);
+
+    private async Task<bool> TryBeginAsync(PartitionMoveRecord move, bool isPlaced, CatalogueUpdate update, CancellationToken cancellationToken)
     {
         var key = TenantRecord.KeyOf(move.Tenant);
         if (await catalogue.ReadAsync(key, TenantRecord.Read, cancellationToken).ConfigureAwait(false) is not { } entry)
@@ -99,19 +106,20 @@ internal sealed class PartitionMoves(Catalogue catalogue, GroupRequests requests
         // The group can have been removed since the move was planned.
         var (ring, groups) = await partitions.CurrentRingAsync(cancellationToken).ConfigureAwait(false);
         var (index, moveKey) = (record.IndexOf(move.Partition), PartitionMoveRecord.KeyOf(move.Partition));
-        if (!ring.Groups.Any(g => g.Group == move.To) || IsPinned(record.Partitions[index], ring))
+        var partition = record.Partitions[index];
+        if (!ring.Groups.Any(g => g.Group == move.To) || (isPlaced ? partition.IsPinned : !FollowsRing(partition, ring)))
             return false;
         var (earlier, noted) = await catalogue.FindMoveAsync(moveKey, cancellationToken).ConfigureAwait(false);
         if (earlier is { IsDone: false })
             return false;
         if (await catalogue.FindRestoreAsync(move.Tenant, cancellationToken).ConfigureAwait(false) is not (null, var lastRestore))
             return false;
-        var update = new CatalogueUpdate().Require(key, entry.Revision).Require(CatalogueKeys.LastRestore, lastRestore)
+        update.Require(key, entry.Revision).Require(CatalogueKeys.LastRestore, lastRestore)
             .Require(CatalogueKeys.Groups, groups).Require(moveKey, noted)
             .Put(moveKey, move.Replacing(earlier).Write());
         // The request did not pin the partition to its new group.
-        if (record.Partitions[index].IsPinned)
-            update.Put(key, record.With(index, record.Partitions[index] with { IsPinned = false }).Write());
+        if (partition.IsPinned || partition.IsPlaced != isPlaced)
+            update.Put(key, record.With(index, partition with { IsPinned = false, IsPlaced = isPlaced }).Write());
         return await catalogue.TryWriteAsync(update, cancellationToken).ConfigureAwait(false) != 0;
     }
 
@@ -276,8 +284,9 @@ internal sealed class PartitionMoves(Catalogue catalogue, GroupRequests requests
             Number = move.Partition, Halves = [.. move.Halves.Select(h => h.Group)], IsTakenBack = move.IsCancelled,
         };
 
-    /// <summary>True if a partition is pinned to its group. A group that leaves the ring loses its pinned partitions too.</summary>
-    private static bool IsPinned(TenantPartition partition, HashRing ring) => partition.IsPinned && ring.Groups.Any(g => g.Group == partition.Group);
+    /// <summary>False if an operator or the cluster has chosen a partition's group. A group that leaves the ring loses these too.</summary>
+    private static bool FollowsRing(TenantPartition partition, HashRing ring) =>
+        !(partition.IsPinned || partition.IsPlaced) || ring.Groups.All(g => g.Group != partition.Group);
 
     /// <summary>True if the catalogue still assigns the partition to the group that it is leaving.</summary>
     private static bool IsAtSource(TenantRecord record, PartitionMoveRecord move) =>

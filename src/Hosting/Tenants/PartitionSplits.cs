@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Tenants;
+using RaftKv.Consensus.Tenants.Balancing;
 using RaftKv.Hosting.Locks;
 
 namespace RaftKv.Hosting.Tenants;
@@ -29,6 +30,20 @@ internal sealed class PartitionSplits(Catalogue catalogue, TenantClients clients
         }
 
         return begun > 0;
+    }
+
+    /// <summary>
+    /// Gives a tenant the partitions that the cluster has planned, in one entry with other writes. Returns false if the tenant has changed since
+    /// the plan, or is being restored.
+    /// </summary>
+    public async Task<bool> TryRequestAsync(PlannedSplit split, CatalogueUpdate update, CancellationToken cancellationToken)
+    {
+        if (await catalogue.ReadTenantAsync(split.Tenant, cancellationToken).ConfigureAwait(false) is not { } entry
+            || !entry.Record.Write().SequenceEqual(split.Record.Write())
+            || await catalogue.FindRestoreAsync(split.Tenant, cancellationToken).ConfigureAwait(false) is not (null, var lastRestore))
+            return false;
+        TenantRecords.AddChange(update, split.Tenant, entry.Record with { TargetPartitionCount = split.Partitions }, entry.Revision);
+        return await catalogue.TryWriteAsync(update.Require(CatalogueKeys.LastRestore, lastRestore), cancellationToken).ConfigureAwait(false) != 0;
     }
 
     private async Task<bool> TryBeginSplitAsync(
@@ -64,7 +79,8 @@ internal sealed class PartitionSplits(Catalogue catalogue, TenantClients clients
             return false;
         var first = await partitions.ReserveNumbersAsync(2, cancellationToken).ConfigureAwait(false);
         var (ring, groups) = await partitions.CurrentRingAsync(cancellationToken).ConfigureAwait(false);
-        var halves = new[] { first, first + 1 }.Select(number => new TenantPartition(number, ring.GroupOf(number), partition.Divisions + 1)).ToList();
+        var halves = partitions.Place(ring, first, 2, record.Partitions.Where(p => p.Number != partition.Number))
+            .ConvertAll(half => half with { Divisions = partition.Divisions + 1 });
         var move = new PartitionMoveRecord(
             name,
             record.Id,

@@ -146,7 +146,7 @@ internal sealed class TenantAdministration(
         var tenant = new PinnedRecord(catalogue, TenantRules.CheckName(name));
         var (present, _) = await tenant.GetAsync(cancellationToken).ConfigureAwait(false);
         if (present is { Id: not 0, Partitions.Count: 1 }
-            && Next(present).Partitions > 1
+            && Next(present).PossiblePartitions > 1
             && await clients.Open(name).FindSeparableGuardAsync(cancellationToken).ConfigureAwait(false) is { } guard)
             throw new ArgumentException(
                 $"More partitions could separate the keys '{guard.Prefix}...' of tenant {name} from the lock '{guard.Lock}' that guards them. "
@@ -169,7 +169,7 @@ internal sealed class TenantAdministration(
             if (settings.Partitions < now)
                 throw new ArgumentException(
                     $"Tenant {name} has {now} partitions, and the number cannot be reduced to {settings.Partitions}.", nameof(change));
-            if (settings.Partitions > now && record.Id == 0)
+            if (settings.PossiblePartitions > now && record.Id == 0)
                 throw new ArgumentException(
                     "The default tenant has one partition: create a tenant for keys that are to be spread over several groups.", nameof(change));
             var target = settings.Partitions > record.Partitions.Count ? settings.Partitions : 0;

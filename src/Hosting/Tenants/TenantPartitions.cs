@@ -3,6 +3,7 @@ using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Consensus.Tenants.Balancing;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
@@ -29,6 +30,9 @@ internal sealed class TenantPartitions(Catalogue catalogue, GroupRequests reques
     /// </summary>
     public bool ShouldLeaveGap { get; set; }
 
+    /// <summary>True if new partitions avoid the groups of their tenant's other partitions.</summary>
+    public bool ShouldSpread { get; set; }
+
     /// <summary>Assigns partitions to groups, as this node knows them.</summary>
     public HashRing Ring => findRing() ?? throw new UnavailableException(UnavailableCause.NoLeader, "The node has not started yet.");
 
@@ -52,6 +56,26 @@ internal sealed class TenantPartitions(Catalogue catalogue, GroupRequests reques
             deadline.Check("this node has not learned the latest change of the groups", UnavailableCause.Maintenance);
             await catalogue.Clock.DelayAsync(Catalogue.PollInterval, cancellationToken).ConfigureAwait(false);
         }
+    }
+
+    /// <summary>Chooses the groups for new partitions of a tenant, which have consecutive numbers.</summary>
+    /// <param name="ring">The current ring.</param>
+    /// <param name="first">Number of the first new partition.</param>
+    /// <param name="count">Number of new partitions.</param>
+    /// <param name="others">The partitions that the tenant keeps.</param>
+    public List<TenantPartition> Place(HashRing ring, uint first, int count, params IEnumerable<TenantPartition> others)
+    {
+        var spreads = ShouldSpread && catalogue.Executor.FeatureLevel >= BalanceLimits.Level;
+        var (placed, taken) = (new List<TenantPartition>(), others.Select(p => p.Group).ToList());
+        for (var i = 0u; i < count; i++)
+        {
+            var (number, usual) = (first + i, ring.GroupOf(first + i));
+            var group = spreads ? TenantSpread.Choose(ring, number, taken) : usual;
+            placed.Add(new TenantPartition(number, group) { IsPlaced = group != usual });
+            taken.Add(group);
+        }
+
+        return placed;
     }
 
     /// <summary>Reserves unique numbers for partitions, and returns the first.</summary>

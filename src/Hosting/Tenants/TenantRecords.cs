@@ -40,15 +40,7 @@ internal sealed class TenantRecords(Catalogue catalogue, TenantPartitions partit
                 (record, ownerRevision) = await WithLimitsOfOwnerAsync(name, record, cancellationToken).ConfigureAwait(false);
             // A partition in a group that is being removed would be lost, so the ring must match the catalogue's groups.
             var (ring, groups) = await partitions.CurrentRingAsync(cancellationToken).ConfigureAwait(false);
-            record = record with
-            {
-                Id = first,
-                Partitions =
-                [
-                    .. Enumerable.Range(0, record.InitialPartitionCount)
-                        .Select(i => new TenantPartition(first + (uint)i, ring.GroupOf(first + (uint)i))),
-                ],
-            };
+            record = record with { Id = first, Partitions = partitions.Place(ring, first, record.InitialPartitionCount) };
             var change = TenantChange.Of(name, record);
             update.Require(key, 0).Require(dropKey, 0).Require(CatalogueKeys.Groups, groups)
                 .Require(CatalogueKeys.LastRestore, lastRestore);
@@ -66,8 +58,6 @@ internal sealed class TenantRecords(Catalogue catalogue, TenantPartitions partit
 
     public async Task ChangeAsync(PinnedRecord tenant, Func<TenantRecord, TenantRecord> change, CancellationToken cancellationToken)
     {
-        var name = tenant.Name;
-        var key = TenantRecord.KeyOf(name);
         var (written, _) = await catalogue.UpdateAsync(PrepareAsync, cancellationToken).ConfigureAwait(false);
         if (written is not null)
             await pending.FinishAsync(written, cancellationToken).ConfigureAwait(false);
@@ -75,17 +65,23 @@ internal sealed class TenantRecords(Catalogue catalogue, TenantPartitions partit
         async Task<TenantChange?> PrepareAsync(CatalogueUpdate update)
         {
             var (record, revision) = await tenant.GetAsync(cancellationToken).ConfigureAwait(false);
-            var changed = change(record);
-            update.Require(key, revision).Put(key, changed.Write());
-            SetShare(update, name, changed);
-            if (changed.TargetPartitionCount > 0)
-                update.Put(CatalogueKeys.GrowingOf(changed.Id), Encoding.UTF8.GetBytes(name));
-            // No group needs to know the settings of the default tenant.
-            var note = name == TenantRecord.Default ? null : TenantChange.Of(name, record);
-            if (note is not null)
-                update.Put(note.Key, note.Write());
-            return note;
+            return AddChange(update, tenant.Name, change(record), revision);
         }
+    }
+
+    /// <summary>Adds a tenant's changed record to an update. Returns the note that its groups need; null if they need none.</summary>
+    public static TenantChange? AddChange(CatalogueUpdate update, string name, TenantRecord changed, ulong revision)
+    {
+        var key = TenantRecord.KeyOf(name);
+        update.Require(key, revision).Put(key, changed.Write());
+        SetShare(update, name, changed);
+        if (changed.TargetPartitionCount > 0)
+            update.Put(CatalogueKeys.GrowingOf(changed.Id), Encoding.UTF8.GetBytes(name));
+        // No group needs to know the settings of the default tenant.
+        var note = name == TenantRecord.Default ? null : TenantChange.Of(name, changed);
+        if (note is not null)
+            update.Put(note.Key, note.Write());
+        return note;
     }
 
     /// <summary>

@@ -18,12 +18,12 @@ internal static class TenantRules
 
     public static TenantRecord Apply(TenantRecord record, TenantSettings settings)
     {
-        if (settings.MaxKeys is var keys && keys != 0 && keys < settings.Partitions
-            || settings.MaxElements is var elements && elements != 0 && elements < settings.Partitions
-            || settings.MaxBytes is var bytes && bytes != 0 && bytes < settings.Partitions)
+        var partitions = settings.PossiblePartitions;
+        if (settings.MaxKeys is var keys && keys != 0 && keys < partitions
+            || settings.MaxElements is var elements && elements != 0 && elements < partitions
+            || settings.MaxBytes is var bytes && bytes != 0 && bytes < partitions)
             throw new ArgumentException(
-                $"A quota must be 0 (no limit) or at least {settings.Partitions}, because {settings.Partitions} partitions share it evenly.",
-                nameof(settings));
+                $"A quota must be 0 (no limit) or at least {partitions}, because {partitions} partitions share it evenly.", nameof(settings));
         if (record.Id == 0 && (settings.MaxBytes | settings.MaxKeys | settings.MaxValueBytes) != 0)
             throw new ArgumentException(
                 "The default tenant has no quota of bytes or keys, and no limit on values: MaxBytes, MaxKeys and MaxValueBytes must be 0.",
@@ -32,6 +32,7 @@ internal static class TenantRules
             throw new ArgumentException("The default tenant has no quota of elements: MaxElements must be 0.", nameof(settings));
         return record with
         {
+            MaxPartitionCount = settings.MaxPartitions,
             MaxBytes = settings.MaxBytes,
             MaxKeys = settings.MaxKeys,
             MaxElements = settings.MaxElements,
@@ -45,6 +46,7 @@ internal static class TenantRules
     public static TenantSettings SettingsOf(TenantRecord record) => new()
     {
         Partitions = Math.Max(record.Partitions.Count, record.TargetPartitionCount),
+        MaxPartitions = record.MaxPartitionCount,
         MaxBytes = record.MaxBytes,
         MaxKeys = record.MaxKeys,
         MaxElements = record.MaxElements,

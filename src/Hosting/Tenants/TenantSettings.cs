@@ -1,3 +1,4 @@
+using System.Text.Json.Serialization;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 
@@ -13,6 +14,17 @@ public sealed record TenantSettings
     /// one partition.
     /// </remarks>
     public int Partitions { get; init => field = Within(value, 1, TenantRecord.MaxPartitions, nameof(Partitions)); } = 1;
+
+    /// <summary>Number of partitions up to which the cluster may split the tenant by itself, 0 to 1,024. Defaults to 0: never.</summary>
+    /// <remarks>
+    /// The cluster splits a partition that one leader or node can no longer serve. That cannot be undone, and can happen at any time. So keys
+    /// that need one partition must have a common <c>{tag}</c> from the beginning, as with <see cref="Partitions"/>.
+    /// </remarks>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public int MaxPartitions { get; init => field = Within(value, 0, TenantRecord.MaxPartitions, nameof(MaxPartitions)); }
+
+    /// <summary>The most partitions that the tenant can get with these settings.</summary>
+    internal int PossiblePartitions => Math.Max(Partitions, MaxPartitions);
 
     /// <summary>Maximum number of bytes of keys and values. Defaults to 0: no limit. Each partition has an even share.</summary>
     public long MaxBytes { get; init => field = Within(value, 0, long.MaxValue / 2, nameof(MaxBytes)); }

@@ -16,9 +16,6 @@ namespace RaftKv.Tests.Harness.Scheduling;
 /// </remarks>
 internal sealed class Simulator : INodeSimulator
 {
-    /// <summary>Simulated time after which a run counts as endless.</summary>
-    private const long MaxTime = 3_600 * Second;
-
     private static readonly AsyncLocal<Simulator?> Owner = new(static change => change.CurrentValue?.CheckThread());
 
     private readonly SeededRandom _delays;
@@ -48,6 +45,9 @@ internal sealed class Simulator : INodeSimulator
     public TimeProvider Time => _clock;
 
     public Random Random { get; }
+
+    /// <summary>Simulated time after which a run counts as endless.</summary>
+    public long MaxTime { get; init; } = 3_600 * Second;
 
     /// <summary>Real time without an event after which the simulation's thread counts as blocked.</summary>
     public TimeSpan BlockedAfter { get; init; } = Wait.Patience;

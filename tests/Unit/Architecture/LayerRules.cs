@@ -167,6 +167,7 @@ internal static class LayerRules
         ("src/Hosting/Cluster/Recovery", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Tenants"]),
         ("src/Hosting/Cluster", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Audit", $"{Hosting}/Node*", $"{Hosting}/Tenants",
             $"{Hosting}/Transactions", $"{Hosting}/Cluster/Recovery"]),
+        ("src/Hosting/Cluster/Balancing", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Node", $"{Hosting}/Tenants", $"{Hosting}/Cluster"]),
         ("src/Hosting/Backup/Places", [.. Client]),
         ("src/Hosting/Backup/Files", [.. Client, $"{Hosting}/Backup/Places"]),
         ("src/Hosting/Backup/Cuts", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Node", $"{Hosting}/Tenants", .. BackupFiles]),

@@ -1,4 +1,5 @@
 using System.Globalization;
+using RaftKv.Consensus.Groups;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Tenants;
 
@@ -13,6 +14,11 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
 {
     /// <summary>Part of a quota, in percent, from which a tenant is reported.</summary>
     private const int NearlyFull = 90;
+
+    /// <summary>Age from which a backup outside an archive no longer counts. A daily backup can be late.</summary>
+    private const long OldBackupSeconds = 2 * 86_400;
+
+    private const long WrongClockMs = GroupTime.LargestIgnoredLead;
 
     /// <summary>The age of the newest restore point, and the id for a restore; null if the node does not know the backups.</summary>
     public string? Backups { get; init; }
@@ -39,8 +45,11 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
         if (ZoneSummary.DescribeMissingZones(cluster) is { } missingZones)
             problems.Add(new(missingZones));
         problems.AddRange((cluster.Backups?.ProblemsBeside(cluster.Nodes) ?? []).Select(problem => new ClusterProblem($"Backups: {problem}.")));
+        if (cluster.Balancing is { NeedsAttention: true } balancing)
+            problems.Add(new($"Balancing waits: {balancing.Wait}.", balancing.Command));
         if (details is not null)
             problems.AddRange(Of(details));
+        problems.AddRange(FindWeaknesses(cluster));
         var isServing = groups.Count > 0 && stopped.Count == 0 && quorums.CanCommit && quorums.Halted.Count == 0
             && !cluster.Groups.Any(g => g.IsGivenUp);
         var nodes = cluster.Nodes.Count == 1 ? "The cluster has one node."
@@ -155,6 +164,19 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
                 new("Only then skip the entry. This cannot be taken back.", Text($"raftkv group skip --group {group.Id} --index {group.HaltedAt}")),
             ],
         };
+
+    /// <summary>Lists what harms no request now, and would on a bad day.</summary>
+    private static IEnumerable<ClusterProblem> FindWeaknesses(ClusterDescription cluster)
+    {
+        if (cluster.Nodes is [{ Alive: true }, { Alive: true }])
+            yield return new("Start a third node. Two nodes are no safer than one.");
+        foreach (var node in cluster.Nodes.Where(n => n is { Alive: true, ClockAheadMs: <= -WrongClockMs or >= WrongClockMs }))
+            yield return new(Text($"Set the clock of node {node.Name}. It differs from the others by {Math.Abs(node.ClockAheadMs!.Value) / 1000} s."));
+        // An archive has problems of its own.
+        if (cluster.Backups is { ArchiveAgeSeconds: null, AgeSeconds: null or > OldBackupSeconds } backups)
+            yield return new($"Set up an archive. The cluster has no backup{(backups.AgeSeconds is null ? "" : " of the last two days")}. "
+                + "Give each node the setting --archive (ArchiveDirectory).");
+    }
 
     private static IEnumerable<ClusterProblem> Of(LiveDetails details)
     {

@@ -141,6 +141,15 @@ function showDetails({ details }) {
   refreshEmptyList(details.tenants)
 }
 
+function showBalancing({ cluster: { balancing } }) {
+  $('balancing').hidden = !balancing
+  if (!balancing)
+    return
+  $('balancing-wait').textContent = balancing.wait ? `waiting: ${balancing.wait}` : ''
+  $('balancing').querySelector('.scroll').hidden = balancing.actions.length === 0
+  fill($('balancing').querySelector('table'), ['#Age', 'What and why'], balancing.actions.map(a => [distance(a.time), a.text]))
+}
+
 function showLive(status) {
   // Another version of the node has another page. Text that is not saved yet comes first.
   if (latest && versionOf(latest) !== versionOf(status) && !isEdited())
@@ -155,6 +164,7 @@ function showLive(status) {
   showReplicas(status)
   showCharts(status)
   showBusiestTenants(status)
+  showBalancing(status)
   showDetails(status)
 }
 

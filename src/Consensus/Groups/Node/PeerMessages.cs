@@ -20,6 +20,12 @@ public sealed class PeerMessages(NodeRuntime node, ulong self, ITransport transp
 
     private long _waitingBytes;
 
+    /// <summary>Called like <see cref="BroadcastReceived"/>, with the report of another node's load.</summary>
+    internal Action<ReadOnlySpan<byte>>? ReportReceived { get; set; }
+
+    /// <summary>Begins the broadcast that carries a report. No other broadcast begins so: a tenant's name is never empty.</summary>
+    private static ReadOnlySpan<byte> ReportMark => [0, 2];
+
     /// <summary>Bytes of the messages that wait for the shard.</summary>
     internal long WaitingBytes => Interlocked.Read(ref _waitingBytes);
 
@@ -78,6 +84,21 @@ public sealed class PeerMessages(NodeRuntime node, ulong self, ITransport transp
     /// <returns>False if the question was dropped. It or an answer can also be lost later.</returns>
     public bool TryAsk(ulong[] peers, ulong id, ReadOnlyMemory<byte> question) =>
         TrySend(peers, question.Length, (outbox, peer) => outbox.AddQuestion(peer, id, question.Span));
+
+    /// <summary>Sends a report of this node's load to one node, which must know feature level 6. From any thread.</summary>
+    internal void Report(ulong peer, ReadOnlySpan<byte> report)
+    {
+        byte[] message = [.. ReportMark, .. report];
+        TrySend([peer], message.Length, (outbox, to) => outbox.AddBroadcast(to, message));
+    }
+
+    internal void OnBroadcast(ReadOnlySpan<byte> message)
+    {
+        if (message.StartsWith(ReportMark))
+            ReportReceived?.Invoke(message[ReportMark.Length..]);
+        else
+            BroadcastReceived?.Invoke(message);
+    }
 
     private ulong[] FindPeers(bool answering)
     {

@@ -50,7 +50,7 @@ internal sealed class ShardHost(NodeRuntime runtime, ulong self, WalWriter write
 
     public void Submit(Operation operation) => runtime.Submit(operation);
 
-    public void OnBroadcast(ReadOnlySpan<byte> message) => runtime.Messages.BroadcastReceived?.Invoke(message);
+    public void OnBroadcast(ReadOnlySpan<byte> message) => runtime.Messages.OnBroadcast(message);
 
     public byte[] AnswerQuestion(ReadOnlySpan<byte> question) => runtime.Messages.QuestionReceived?.Invoke(question) ?? [];
 

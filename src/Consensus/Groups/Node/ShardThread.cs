@@ -92,10 +92,13 @@ internal sealed class ShardThread : IDisposable
                 Reactor.RunPosted();
                 watch.Enter(TurnStep.WritingLog);
                 log.StartWrites(shard.Number);
+                var now = _clock.Now;
                 var time = shard.Inbox.IsEmpty
-                    ? Math.Clamp(Math.Min(shard.NextDeadline - _clock.Now, log.NanosecondsToUpkeep(shard.Number)), 0, LongestSleep) : 0;
+                    ? Math.Clamp(Math.Min(shard.NextDeadline - now, log.NanosecondsToUpkeep(shard.Number)), 0, LongestSleep) : 0;
                 watch.Sleep();
                 Reactor.Wait(time, mayWait);
+                if (time > 0)
+                    watch.AddIdleTime(_clock.Now - now);
                 watch.Enter(TurnStep.ServingSockets);
                 shard.Inbox.WakeUp();
                 Reactor.Dispatch();

@@ -375,7 +375,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
         context.Budget.OnApplied(entry.Payload.Length, touched + (entry.Kind == EntryKind.Command ? result.Length : 0));
         if (entry.Kind == EntryKind.Command)
         {
-            replica.View.CountWork(touched + result.Length);
+            replica.View.CountWork(start.Payer, entry.Payload.Span, touched + result.Length);
             replica.Transactions.OnApplied(entry);
             ReportMove(entry.Payload.Span, result.Span, start.Unsent);
             if (CommandEnvelope.Kind(entry.Payload.Span) is CommandKind.Cut or CommandKind.ResumeCut or CommandKind.UpdateCut)

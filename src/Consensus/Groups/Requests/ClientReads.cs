@@ -529,7 +529,7 @@ internal sealed class ClientReads
         _context.Budget.OnServed(operation.Command.Length, operation.Result.Length);
         var touched = Math.Max(operation.Result.Length, _machine.TouchedBytes);
         _touchedBytes = touched;
-        _view.CountWork(touched);
+        _view.CountWork(operation.Route.Partition, operation.Command.Span, touched);
         if (operation.Result.Span[0] == (byte)ResultStatus.NotYet)
             Park(operation);
         else if (KeyReservations.IsRequest(operation) && operation.Result.Span[0] == (byte)ResultStatus.Ok)

@@ -173,6 +173,9 @@ public sealed class GroupView(uint group, StateMachine? machine)
     /// </summary>
     public long Work => Volatile.Read(ref _work) + Volatile.Read(ref _scannedBytes) + (Reads * RequestCost);
 
+    /// <summary>The part of <see cref="Work"/> that clients cause, by partition.</summary>
+    internal PartitionWork PartitionWork { get; } = new();
+
     /// <summary>Number of reads that callers' threads have served themselves. Approximate.</summary>
     internal long Reads => Volatile.Read(ref _reads);
 
@@ -184,10 +187,14 @@ public sealed class GroupView(uint group, StateMachine? machine)
     /// readers can share the cache line.
     /// </summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    public void CountRead()
+    private void CountRead(uint partition, ReadOnlySpan<byte> key)
     {
         if (++s_reads % CountedReads == 0)
+        {
             Volatile.Write(ref _reads, _reads + CountedReads);
+            PartitionWork.AddRead(partition, key, CountedReads * RequestCost);
+        }
+
         if (!Volatile.Read(ref _wasRead))
             Volatile.Write(ref _wasRead, true);
     }
@@ -200,7 +207,7 @@ public sealed class GroupView(uint group, StateMachine? machine)
     internal bool TryRead(uint partition, ReadOnlySpan<byte> key, long now, PooledBuffer value, out bool found, out RecordHeader header)
     {
         (found, header) = (false, default);
-        if (!TryBeginLocalRead(partition, now))
+        if (!TryBeginLocalRead(partition, key, now))
             return false;
         var length = value.Length;
         try
@@ -244,9 +251,11 @@ public sealed class GroupView(uint group, StateMachine? machine)
     /// <summary>Like <see cref="TryRead"/>, for <see cref="IOperationExecutor.TryScanLocal"/>.</summary>
     internal bool TryScan(uint partition, ReadOnlySpan<byte> command, long now, PooledBuffer result)
     {
-        if (!TryBeginLocalRead(partition, now) || !Machine.Reader.TryScan(partition, command, result))
+        if (!TryBeginLocalRead(partition, [], now) || !Machine.Reader.TryScan(partition, command, result))
             return false;
         Volatile.Write(ref _scannedBytes, _scannedBytes + result.Length);
+        if (s_reads % CountedReads == 0)
+            PartitionWork.AddRead(partition, [], CountedReads * (long)result.Length);
         return LeaseUntil != long.MinValue;
     }
 
@@ -255,11 +264,11 @@ public sealed class GroupView(uint group, StateMachine? machine)
 
     /// <summary>Counts a read on a caller's thread. False unless the lease holds.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private bool TryBeginLocalRead(uint partition, long now)
+    private bool TryBeginLocalRead(uint partition, ReadOnlySpan<byte> key, long now)
     {
         if (LeaseUntil <= now)
             return false;
-        CountRead();
+        CountRead(partition, key);
         if (Volatile.Read(ref _sampledAt) < now - SampleInterval)
         {
             _sampledReader = partition;
@@ -276,7 +285,11 @@ public sealed class GroupView(uint group, StateMachine? machine)
     internal void EndLease() => Volatile.Write(ref _leaseUntil, long.MinValue);
 
     /// <summary>Counts work of the shard for the group, by the bytes that it has read and written.</summary>
-    internal void CountWork(long bytes) => Volatile.Write(ref _work, _work + bytes + RequestCost);
+    internal void CountWork(uint partition, ReadOnlySpan<byte> command, long bytes)
+    {
+        Volatile.Write(ref _work, _work + bytes + RequestCost);
+        PartitionWork.AddCommand(partition, command, bytes + RequestCost);
+    }
 
     internal bool ResetWasRead()
     {

@@ -34,6 +34,7 @@ internal sealed partial class TurnWatch(int shard, long electionTimeout, ILogger
     // Written by the shard's thread.
     private long _turn;
     private long _step;
+    private long _idleTime;
 
     // Used by the checking thread only.
     private long _checkedAt = long.MinValue;
@@ -46,6 +47,9 @@ internal sealed partial class TurnWatch(int shard, long electionTimeout, ILogger
 
     /// <summary>Nanoseconds between two checks.</summary>
     public long Interval { get; } = electionTimeout / 8;
+
+    /// <summary>Nanoseconds for which the thread has waited for events; 0 in a simulation. From any thread.</summary>
+    public long IdleTime => Volatile.Read(ref _idleTime);
 
     /// <summary>Nanoseconds from which a turn is logged: when it has ended, or after <see cref="LongestSilence"/>.</summary>
     private long Limit { get; } = electionTimeout / 2;
@@ -69,6 +73,8 @@ internal sealed partial class TurnWatch(int shard, long electionTimeout, ILogger
         Volatile.Write(ref _turn, _turn + 1);
         Enter(TurnStep.Asleep);
     }
+
+    public void AddIdleTime(long nanoseconds) => Volatile.Write(ref _idleTime, _idleTime + nanoseconds);
 
     /// <summary>Logs a turn that takes long. Returns false if the thread has slept since the last check.</summary>
     public bool Check(long now)

@@ -162,6 +162,7 @@ internal static class RestorePlan
                     MaxKeys = 0,
                     MaxElements = 0,
                     MaxValueBytes = 0,
+                    MaxPartitionCount = 0,
                     Partitions = isDefault ? [new TenantPartition(0, 0)] : record.Partitions,
                     TargetPartitionCount = isDefault ? 0 : record.TargetPartitionCount,
                 }

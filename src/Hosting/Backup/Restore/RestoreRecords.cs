@@ -1,4 +1,5 @@
 using System.Runtime.ExceptionServices;
+using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Engine.State.Commands.Control;
@@ -91,7 +92,7 @@ internal sealed class RestoreRecords(
         return isCommitted;
     }
 
-    private List<RestoredTenant> Place(IReadOnlyList<RestoredTenant> tenants, uint first, Func<uint, uint> groupOf)
+    private List<RestoredTenant> Place(IReadOnlyList<RestoredTenant> tenants, uint first, HashRing ring)
     {
         var next = first;
         var owners = new Dictionary<string, uint>(StringComparer.Ordinal);
@@ -111,7 +112,7 @@ internal sealed class RestoreRecords(
                 owners[tenant.Tenant] = id;
             List<TenantPartition> placed = tenant.IsDefault
                 ? [new TenantPartition(0, catalogue.Executor.DefaultRoute.Group)]
-                : [.. Enumerable.Range(0, tenant.Record.Partitions.Count).Select(i => new TenantPartition(id + (uint)i, groupOf(id + (uint)i)))];
+                : partitions.Place(ring, id, tenant.Record.Partitions.Count);
             next += tenant.IsDefault ? 0 : (uint)placed.Count;
             return tenant with
             {
@@ -148,7 +149,7 @@ internal sealed class RestoreRecords(
                 first = await partitions.ReserveNumbersAsync(count, cancellationToken).ConfigureAwait(false);
             // A partition in a group that is being removed would be lost.
             var (ring, groups) = await partitions.CurrentRingAsync(cancellationToken).ConfigureAwait(false);
-            var placed = Place(tenants, first, ring.GroupOf);
+            var placed = Place(tenants, first, ring);
             var replaced = placed.SelectMany(t => (t.Replaced?.Partitions ?? [])
                 .Zip(t.Record.Partitions, static (present, twin) => new ReplacedPartition(present.Group, present.Number, twin.Number))).ToList();
             var note = new RestoreRecord(first, names, [.. placed.SelectMany(t => t.Record.Partitions)])

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using System.Text.Json;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Consensus.Tenants.Balancing;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
@@ -11,8 +12,13 @@ namespace RaftKv.Hosting.Remote;
 /// <summary>Administers tenants through a node.</summary>
 internal sealed class RemoteTenantOperations(RemoteExecutor executor, Catalogue catalogue) : ITenantOperations
 {
-    public Task CreateAsync(string name, TenantSettings? settings, CancellationToken cancellationToken) =>
-        CallAsync(new(DirectoryCall.Create, name) { Settings = settings }, cancellationToken);
+    public async Task CreateAsync(string name, TenantSettings? settings, CancellationToken cancellationToken)
+    {
+        // After a request, the client knows the feature level.
+        if (settings is { MaxPartitions: > 0 })
+            await catalogue.FindTenantAsync(TenantRules.CheckName(name), cancellationToken).ConfigureAwait(false);
+        await CallAsync(new(DirectoryCall.Create, name) { Settings = CheckLevel(null, settings) }, cancellationToken).ConfigureAwait(false);
+    }
 
     public IAsyncEnumerable<TenantDescription> ListAsync(CancellationToken cancellationToken) =>
         ListAsync(DirectoryCall.List, static reply => reply.Tenants!, cancellationToken);
@@ -29,7 +35,7 @@ internal sealed class RemoteTenantOperations(RemoteExecutor executor, Catalogue 
         {
             var (record, _) = await tenant.GetAsync(cancellationToken).ConfigureAwait(false);
             var present = TenantRules.SettingsOf(record);
-            var call = new DirectoryCall(DirectoryCall.Change, name) { Expected = present, Settings = change(present) };
+            var call = new DirectoryCall(DirectoryCall.Change, name) { Expected = present, Settings = CheckLevel(present, change(present)) };
             // The call carries only the name, and the delegate can have taken any time.
             await tenant.GetAsync(cancellationToken).ConfigureAwait(false);
             if ((await CallAsync(call, cancellationToken).ConfigureAwait(false)).IsDone)
@@ -99,4 +105,10 @@ internal sealed class RemoteTenantOperations(RemoteExecutor executor, Catalogue 
         nameof(GroupChangeException) => new GroupChangeException(message),
         _ => new RaftKvException(message),
     };
+
+    /// <summary>A node of version 0.5 would ignore the maximum of partitions.</summary>
+    private TenantSettings? CheckLevel(TenantSettings? present, TenantSettings? settings) =>
+        (settings?.MaxPartitions ?? 0) == (present?.MaxPartitions ?? 0) || executor.FeatureLevel >= BalanceLimits.Level ? settings
+            : throw new UnavailableException($"MaxPartitions needs feature level {BalanceLimits.Level}, and the cluster has level "
+                + $"{executor.FeatureLevel}. Complete its upgrade first. Nothing was changed.");
 }

@@ -36,9 +36,17 @@ internal sealed class DirectoryCalls(LocalTenantOperations tenants, AuditTrail? 
                 return new();
             case DirectoryCall.Change:
                 var isDone = false;
-                await tenants.AlterAsync(call.Tenant, now => (isDone = now == call.Expected) ? call.Settings! : now, cancellation)
-                    .ConfigureAwait(false);
+                await tenants.AlterAsync(call.Tenant, Change, cancellation).ConfigureAwait(false);
                 return new() { IsDone = isDone };
+
+                TenantSettings Change(TenantSettings now)
+                {
+                    // A client of version 0.5 does not know the maximum of partitions, and must not reset it.
+                    var unknown = call is { Expected.MaxPartitions: 0, Settings.MaxPartitions: 0 } ? now.MaxPartitions : 0;
+                    isDone = (unknown == 0 ? now : now with { MaxPartitions = 0 }) == call.Expected;
+                    return !isDone ? now : unknown == 0 ? call.Settings! : call.Settings! with { MaxPartitions = unknown };
+                }
+
             case DirectoryCall.Drop:
                 return new() { IsDone = await tenants.DropAsync(call.Tenant, cancellation).ConfigureAwait(false) };
             case DirectoryCall.CreateToken:

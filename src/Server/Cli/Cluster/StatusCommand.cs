@@ -111,6 +111,8 @@ internal static class StatusCommand
             console.MarkupLine($"backups: {Markup.Escape(PrintableText.Of(backups.Summarize()))}");
         foreach (var problem in cluster.Backups?.ProblemsBeside(cluster.Nodes) ?? [])
             console.MarkupLine($"[yellow]backups:[/] {Markup.Escape(PrintableText.Of(problem))}");
+        if (cluster.Balancing is { } balancing)
+            Show(balancing, console);
         foreach (var node in cluster.Nodes.Where(n => n.Problem is not null))
             console.MarkupLine($"[yellow]{Markup.Escape(node.Name)}:[/] {Markup.Escape(PrintableText.Of(node.Problem!))}");
         foreach (var group in all)
@@ -136,6 +138,20 @@ internal static class StatusCommand
         console.WriteTable(table);
         if (ZoneSummary.DescribeMissingZones(cluster) is { } missing)
             console.MarkupLine($"[yellow]zones:[/] {Markup.Escape(PrintableText.Of(missing))}");
+    }
+
+    private static void Show(BalancingDescription balancing, IAnsiConsole console)
+    {
+        foreach (var action in balancing.Actions.Take(3))
+        {
+            var time = action.Time.UtcDateTime.ToString("yyyy-MM-dd HH:mm", CultureInfo.InvariantCulture);
+            console.MarkupLine($"balancing, {time} UTC: {Markup.Escape(PrintableText.Of(action.Text))}");
+        }
+
+        if (balancing.Wait is not { } wait)
+            return;
+        var text = PrintableText.Of(balancing.Command is { } command ? $"{wait}; '{command}' changes that" : wait);
+        console.MarkupLine($"{(balancing.NeedsAttention ? "[yellow]balancing waits:[/]" : "balancing waits:")} {Markup.Escape(text)}");
     }
 
     private static void Show(MemoryDescription memory, IAnsiConsole console)

@@ -166,6 +166,9 @@ internal static class TenantCommand
         var hasElements = tenants.Any(t => t.Elements != 0 || t.Settings.MaxElements != 0);
         if (hasElements)
             table.AddColumns("elements", "most elements");
+        var canSplit = tenants.Any(t => t.Settings.MaxPartitions != 0);
+        if (canSplit)
+            table.AddColumns("most partitions");
         foreach (var tenant in tenants.Where(t => t.LostPartitions > 0))
             Console.Error.WriteLine($"raftkv: tenant {tenant.Name} has lost {Terminal.Count(tenant.LostPartitions, "partition")} "
                 + "in groups that were given up");
@@ -183,6 +186,8 @@ internal static class TenantCommand
                     Cell.Number(settings.Weight)]);
             if (hasElements)
                 cells.AddRange([Cell.Number(tenant.Elements), Limit(settings.MaxElements, Cell.Number)]);
+            if (canSplit)
+                cells.Add(Cell.Number(Math.Max(settings.Partitions, settings.MaxPartitions)));
             table.Add([.. cells]);
         }
 
@@ -207,6 +212,12 @@ internal static class TenantCommand
             Description = "Number of partitions for the keys, 1 to 1024. A new tenant has 1, and the number can "
                 + "only grow. Each partition has an even share of the quotas, so one can be full before the others. Commands on several "
                 + "keys are faster if the keys have the same {tag}; custom commands and leases need that",
+            HelpName = "N",
+        };
+
+        public Option<int?> MaxPartitions { get; } = new("--max-partitions")
+        {
+            Description = "Lets the cluster split the tenant into as many partitions when one leader or node can no longer serve it; 0 for never",
             HelpName = "N",
         };
 
@@ -244,12 +255,14 @@ internal static class TenantCommand
 
         public void AddTo(Command command)
         {
-            foreach (var option in new Option[] { Partitions, MaxBytes, MaxKeys, MaxElements, MaxValueBytes, MaxOperations, MaxConnections, Weight })
+            Option[] options = [Partitions, MaxPartitions, MaxBytes, MaxKeys, MaxElements, MaxValueBytes, MaxOperations, MaxConnections, Weight];
+            foreach (var option in options)
                 command.Options.Add(option);
         }
 
         public TenantRequest Read(ParseResult parsed) =>
             new(parsed.GetValue(Partitions), parsed.GetValue(MaxBytes), parsed.GetValue(MaxKeys), parsed.GetValue(MaxValueBytes),
-            parsed.GetValue(MaxOperations), parsed.GetValue(MaxConnections), parsed.GetValue(Weight), parsed.GetValue(MaxElements));
+            parsed.GetValue(MaxOperations), parsed.GetValue(MaxConnections), parsed.GetValue(Weight), parsed.GetValue(MaxElements),
+            parsed.GetValue(MaxPartitions));
     }
 }

@@ -1,0 +1,127 @@
+using System.Collections.Concurrent;
+using System.IO.Hashing;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
+
+namespace RaftKv.Consensus.Groups.Status;
+
+/// <summary>
+/// Counts the work of clients for each partition of a replica, in the unit of <see cref="GroupView.Work"/>. A sample of the requests shows
+/// whether a split would divide that work. Thread-safe and approximate.
+/// </summary>
+internal sealed class PartitionWork
+{
+    /// <summary>Number of classes into which the tags of keys are hashed.</summary>
+    private const int Classes = 16;
+
+    private const int AllClasses = (1 << Classes) - 1;
+
+    /// <summary>A prime number, so that a client that repeats a sequence of commands is sampled in each of them.</summary>
+    private const int SampledCommands = 13;
+
+    /// <summary>Fewer samples could hit one class by chance.</summary>
+    private const int FewestSamples = 16;
+
+    /// <summary>Maximum number of a batch's commands that are looked at.</summary>
+    private const int MaxCommands = 32;
+
+    private readonly ConcurrentDictionary<uint, Counts> _counts = new(concurrencyLevel: 1, capacity: 1);
+
+    /// <summary>Counts a command that the shard has run. Moves, backups and other work of the nodes do not count.</summary>
+    public void AddCommand(uint partition, ReadOnlySpan<byte> command, long work)
+    {
+        if (command.Length < CommandEnvelope.Size || !CommandEnvelope.Kind(command).IsClientWork())
+            return;
+        var counts = CountsOf(partition);
+        Interlocked.Add(ref counts.Work, work);
+        if (++counts.Commands % SampledCommands == 0)
+            counts.AddSample(ClassesOf(command), SampledCommands * work);
+    }
+
+    /// <summary>Counts a sample of the reads that callers' threads serve themselves.</summary>
+    /// <param name="key">Empty for a scan, which would read all parts of a split partition.</param>
+    /// <param name="work">Work of all reads for which the sample stands.</param>
+    public void AddRead(uint partition, ReadOnlySpan<byte> key, long work)
+    {
+        var counts = CountsOf(partition);
+        Interlocked.Add(ref counts.Work, work);
+        counts.AddSample(key.IsEmpty ? AllClasses : ClassOf(key), work);
+    }
+
+    /// <summary>Returns the work since the last call. It is divisible unless half of it needs one key, one tag, or all keys.</summary>
+    public Dictionary<uint, (long Work, bool IsDivisible)> Take()
+    {
+        var taken = new Dictionary<uint, (long, bool)>();
+        foreach (var (partition, counts) in _counts)
+        {
+            if (Interlocked.Exchange(ref counts.Work, 0) is > 0 and var work)
+                taken[partition] = (work, counts.TakeDivisibility());
+            else
+                _counts.TryRemove(partition, out _);
+        }
+
+        return taken;
+    }
+
+    private static int ClassOf(ReadOnlySpan<byte> key) => 1 << (int)(XxHash64.HashToUInt64(KeyTag.Of(key)) % Classes);
+
+    /// <summary>Returns a bit for each class of which a command needs a key.</summary>
+    private static int ClassesOf(ReadOnlySpan<byte> command)
+    {
+        if (!CommandBatches.TryRead(command, out var batches))
+            return ClassesOf(CommandEnvelope.Kind(command), command[CommandEnvelope.Size..]);
+        var (classes, count) = (0, 0);
+        while (batches.TryReadNext(out _, out var batch))
+        {
+            foreach (var (kind, body) in batch)
+            {
+                if (++count > MaxCommands)
+                    return classes;
+                classes |= ClassesOf(kind, body);
+            }
+        }
+
+        return classes;
+    }
+
+    private static int ClassesOf(Engine.State.CommandKind kind, ReadOnlySpan<byte> body)
+    {
+        var classes = 0;
+        foreach (var key in CommandTable.ReadKeys(kind, body))
+        {
+            if ((classes |= ClassOf(key)) == AllClasses)
+                break;
+        }
+
+        return classes == 0 && kind.IsClientWork() ? AllClasses : classes;
+    }
+
+    private Counts CountsOf(uint partition) => _counts.GetOrAdd(partition, static _ => new Counts());
+
+    private sealed class Counts
+    {
+        public long Work;
+        public uint Commands;
+
+        // Threads can overwrite each other's samples.
+        private long[]? _workByClass;
+        private long _sampledWork;
+        private int _samples;
+
+        public void AddSample(int classes, long work)
+        {
+            var byClass = _workByClass ??= new long[Classes];
+            for (var i = 0; i < Classes; i++)
+                byClass[i] += (classes >> i & 1) * work;
+            (_sampledWork, _samples) = (_sampledWork + work, _samples + 1);
+        }
+
+        public bool TakeDivisibility()
+        {
+            var isDivisible = _samples >= FewestSamples && _workByClass is { } byClass && 2 * byClass.Max() < _sampledWork;
+            _workByClass.AsSpan().Clear();
+            (_sampledWork, _samples) = (0, 0);
+            return isDivisible;
+        }
+    }
+}

@@ -1,0 +1,93 @@
+using RaftKv.Consensus.Groups;
+
+namespace RaftKv.Consensus.Tenants.Balancing;
+
+/// <summary>The work or the size of a group or a node.</summary>
+/// <param name="name">Such as "group 3".</param>
+internal sealed class Meter(string name, bool isSize)
+{
+    public string Name => name;
+
+    public bool IsSize => isSize;
+
+    public double Load { get; private set; }
+
+    /// <summary>The load that it would have in an even cluster, and at least that of a quiet and small one.</summary>
+    public double Fair { get; set; } = double.PositiveInfinity;
+
+    /// <summary>The load of its heaviest partition, which no move can divide.</summary>
+    public double Heaviest { get; private set; }
+
+    /// <summary>The load in relation to the lowest that moves can reach.</summary>
+    public double Excess => Load / Math.Max(Fair, Heaviest);
+
+    public void Add(double load) => (Load, Heaviest) = (Load + load, Math.Max(Heaviest, load));
+
+    /// <summary>Returns the square of the overload after a change. Each move lowers the sum of all penalties, so moves end.</summary>
+    public double PenaltyAfter(double change) => Math.Max(0, ((Load + change) / Fair) - 1) is var over ? over * over : 0;
+}
+
+/// <summary>A meter on which the partitions of a group count.</summary>
+internal readonly record struct MeterUse(Meter Meter, bool IsLeader)
+{
+    public double ShareOf(in PartitionLoad load) => Meter.IsSize ? load.Bytes : IsLeader ? load.LeaderWork : load.FollowerWork;
+}
+
+/// <summary>The meters of all groups, and of the nodes that hold them.</summary>
+/// <remarks>
+/// A group counts as led by its preferred leader. The real leader can follow a tenant's callers, so a busy tenant that was moved away from it
+/// would take the leadership of each next group along.
+/// </remarks>
+internal sealed class LoadMeters
+{
+    private readonly Dictionary<uint, MeterUse[]> _uses = [];
+
+    /// <param name="loads">Each partition's group and load.</param>
+    /// <param name="nameOf">Returns the name of a node.</param>
+    public LoadMeters(GroupMap map, IEnumerable<(uint Group, PartitionLoad Load)> loads, BalanceLimits limits, Func<ulong, string> nameOf)
+    {
+        var weighted = map.Groups.Where(g => g.Weight > 0).ToList();
+        var nodes = weighted.SelectMany(g => g.Replicas).Distinct().ToDictionary(node => node, node => CreatePair($"node {nameOf(node)}"));
+        foreach (var group in map.Groups)
+        {
+            var leader = map.PreferredLeaderOf(group.Number);
+            _uses[group.Number] =
+            [
+                .. CreatePair($"group {group.Number}").Select(meter => new MeterUse(meter, IsLeader: true)),
+                .. group.Replicas.SelectMany(node => nodes.GetValueOrDefault(node, []), (node, meter) => new MeterUse(meter, node == leader)),
+            ];
+        }
+
+        foreach (var (group, load) in loads)
+        {
+            foreach (var use in Of(group))
+                use.Meter.Add(use.ShareOf(load));
+        }
+
+        double[] floors = [limits.QuietWork, limits.SmallBytes];
+        var (weights, groupsOfNode) = (weighted.Sum(g => g.Weight), (double)weighted.Sum(g => g.Replicas.Count) / nodes.Count);
+        for (var kind = 0; kind < floors.Length; kind++)
+        {
+            var total = weighted.Sum(g => _uses[g.Number][kind].Meter.Load);
+            foreach (var group in weighted)
+                _uses[group.Number][kind].Meter.Fair = Math.Max(floors[kind], total * group.Weight / weights);
+            var mean = nodes.Values.Average(pair => pair[kind].Load);
+            foreach (var pair in nodes.Values)
+                pair[kind].Fair = Math.Max(floors[kind] * groupsOfNode, mean);
+        }
+
+        NodeCount = nodes.Count;
+    }
+
+    /// <summary>Number of nodes that hold a group with a weight.</summary>
+    public int NodeCount { get; }
+
+    /// <summary>Returns the meters on which a group's partitions count; none for an unknown group.</summary>
+    public MeterUse[] Of(uint group) => _uses.GetValueOrDefault(group, []);
+
+    public Meter WorkOf(uint group) => _uses[group][0].Meter;
+
+    public Meter SizeOf(uint group) => _uses[group][1].Meter;
+
+    private static Meter[] CreatePair(string name) => [new(name, isSize: false), new(name, isSize: true)];
+}
