@@ -6,8 +6,8 @@ using RaftKv.Engine.Store;
 namespace RaftKv.Engine.State.Changes;
 
 /// <summary>
-/// Latest changes of a group's user keys, for watches. Kept in memory: it starts at the last restart or snapshot of this replica.
-/// Used by the applying thread only.
+/// Latest changes of a group's user keys, for watches. Kept in memory: it starts at the last snapshot of this replica, or at its last
+/// start without a <see cref="SavedHistory"/>. Used by the applying thread only.
 /// </summary>
 /// <remarks>
 /// The history costs one copy of each written value. As replicated state, it would write each value twice.
@@ -15,6 +15,7 @@ namespace RaftKv.Engine.State.Changes;
 /// rolled back never appear (<c>WatchCommandTests</c>).
 /// Invariant: neither the state nor the result of an entry depends on the history, which differs between replicas. Commands that
 /// read the history are refused as entries (<c>WatchCommandTests</c>).
+/// Invariant: a saved history takes effect only at its own last entry, and only if the state hash is the same (<c>HistoryFileTests</c>).
 /// </remarks>
 public sealed class ChangeHistory : IDisposable
 {
@@ -28,8 +29,11 @@ public sealed class ChangeHistory : IDisposable
 
     private readonly PartitionTable _partitions;
     private readonly HistoryBudget _budget;
-    private readonly Dictionary<uint, PartitionHistory> _histories = [];
-    private readonly RecentPartitions _recent = new();
+    private Dictionary<uint, PartitionHistory> _histories = [];
+    private RecentPartitions _recent = new();
+
+    // The history from before the start, until the replay of the log has reached its end.
+    private SavedHistory? _saved;
 
     // Changes of the entry that is being applied, and the position at which the changes of each partition start.
     private readonly PooledBuffer _open = new();
@@ -47,6 +51,9 @@ public sealed class ChangeHistory : IDisposable
     /// <summary>Receives the changes; null if no watch needs them.</summary>
     public IChangeListener? Listener { get; set; }
 
+    /// <summary>True if a saved history waits for its last entry.</summary>
+    internal bool HasSaved => _saved is not null;
+
     /// <summary>Starts the history at an applied index, after the state was loaded or replaced.</summary>
     internal void Load(ulong applied)
     {
@@ -54,6 +61,46 @@ public sealed class ChangeHistory : IDisposable
         DiscardOpenEntry();
         _loadedAt = applied;
         Listener?.OnReplaced();
+    }
+
+    /// <summary>Removes and returns the content up to the last applied entry, or the saved history if one still waits.</summary>
+    internal SavedHistory Detach(HistoryEnd end)
+    {
+        if (_saved is { } waiting)
+        {
+            _saved = null;
+            return waiting;
+        }
+
+        var saved = new SavedHistory
+        {
+            End = end, LoadedAt = _loadedAt, RaisedAt = _raisedAt, IsWatched = _budget.IsWatched, Recent = _recent, Partitions = _histories,
+        };
+        (_histories, _recent, _loadedAt) = ([], new(), end.Position.Index);
+        return saved;
+    }
+
+    /// <summary>Reads the history of the previous run, which then waits for <see cref="JoinSaved"/>.</summary>
+    internal void ReadSaved(BinaryReader reader)
+    {
+        _saved = SavedHistory.ReadFrom(reader, _budget);
+        _budget.WasWatched |= _saved.IsWatched;
+    }
+
+    /// <summary>Replaces the content by the saved history if that ends with the last applied entry. Drops one that can no longer do so.</summary>
+    internal void JoinSaved(HistoryEnd applied)
+    {
+        if (_saved is not { } saved || applied.Position.Index < saved.End.Position.Index)
+            return;
+        _saved = null;
+        if (applied != saved.End)
+        {
+            saved.Dispose();
+            return;
+        }
+
+        Dispose();
+        (_histories, _recent, _loadedAt, _raisedAt) = (saved.Partitions, saved.Recent, saved.LoadedAt, saved.RaisedAt);
     }
 
     /// <summary>Notes that a watch reads this history.</summary>
@@ -197,6 +244,8 @@ public sealed class ChangeHistory : IDisposable
             history.Release();
         _histories.Clear();
         _recent.Clear();
+        _saved?.Dispose();
+        _saved = null;
     }
 
     private PartitionHistory HistoryOf(Partition partition) => _histories.TryGetValue(partition.Number, out var history)

@@ -20,6 +20,9 @@ public sealed class HistoryBudget(long bytes)
     /// <summary>True once a watch has read one of the histories.</summary>
     public bool IsWatched { get; internal set; }
 
+    /// <summary>True if a watch has read one of the histories in the node's previous run. It may come back for them.</summary>
+    public bool WasWatched { get; internal set; }
+
     /// <summary>Changes the limit. If more is in use, the histories above their equal share lose their oldest changes.</summary>
     public void SetLimit(long limit)
     {

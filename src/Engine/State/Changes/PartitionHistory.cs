@@ -20,6 +20,9 @@ internal sealed class PartitionHistory
 
     private const int SmallestChunk = 512, LargestChunk = 64 << 10;
 
+    /// <summary>Maximum number of ranges of skipped revisions. Each restart of all nodes adds one, and no budget counts them.</summary>
+    private const int MaxSkipped = 16;
+
     private readonly HistoryBudget _budget;
     private readonly List<Chunk> _chunks = [];
 
@@ -59,7 +62,13 @@ internal sealed class PartitionHistory
     }
 
     /// <summary>Notes that the partition has never had the revisions from the first one until before the end.</summary>
-    public void Skip(ulong first, ulong end) => _skipped = [.. _skipped.Where(s => s.End > Since), (first, end)];
+    /// <remarks>The two oldest ranges are merged if there are too many. Watches are then refused between them too.</remarks>
+    public void Skip(ulong first, ulong end)
+    {
+        _skipped = [.. _skipped.Where(s => s.End > Since), (first, end)];
+        if (_skipped is { Length: > MaxSkipped } and [var oldest, var next, .. var rest])
+            _skipped = [(Math.Min(oldest.First, next.First), Math.Max(oldest.End, next.End)), .. rest];
+    }
 
     public bool WasSkipped(ulong revision)
     {
@@ -142,6 +151,53 @@ internal sealed class PartitionHistory
         for (var i = first; i < _chunks.Count; i++)
             into.Write(_chunks[i].Bytes.Span);
         return first == 0 ? Since : _chunks[first - 1].Last;
+    }
+
+    /// <summary>
+    /// Writes <see cref="Since"/> (8), the number of skipped ranges (4) and their bounds (8 each), the number of chunks (4), and for each its last
+    /// revision (8), its length (4) and its <see cref="ChangedEntries"/>.
+    /// </summary>
+    public void WriteTo(BinaryWriter writer)
+    {
+        writer.Write(Since);
+        writer.Write(_skipped.Length);
+        foreach (var (first, end) in _skipped)
+        {
+            writer.Write(first);
+            writer.Write(end);
+        }
+
+        writer.Write(_chunks.Count);
+        foreach (var chunk in _chunks)
+        {
+            writer.Write(chunk.Last);
+            writer.Write(chunk.Bytes.Length);
+            writer.Write(chunk.Bytes.Span);
+        }
+    }
+
+    /// <summary>Fills an empty history with the bytes of <see cref="WriteTo"/>, as far as the budget allows.</summary>
+    public void ReadFrom(BinaryReader reader)
+    {
+        Since = reader.ReadUInt64();
+        _skipped = new (ulong, ulong)[reader.ReadInt32()];
+        for (var i = 0; i < _skipped.Length; i++)
+            _skipped[i] = (reader.ReadUInt64(), reader.ReadUInt64());
+        using var dropped = new PooledBuffer();
+        for (var left = reader.ReadInt32(); left > 0; left--)
+        {
+            var (last, length) = (reader.ReadUInt64(), reader.ReadInt32());
+            if (TryMakeRoom(length))
+            {
+                _chunks[^1].Last = last;
+                reader.BaseStream.ReadExactly(_chunks[^1].Bytes.GetSpan(length)[..length]);
+                _chunks[^1].Bytes.Advance(length);
+                continue;
+            }
+
+            reader.BaseStream.ReadExactly(dropped.GetSpan(length)[..length]);
+            RestartAfter(last);
+        }
     }
 
     /// <summary>Drops all changes and releases their memory.</summary>

@@ -31,6 +31,31 @@ internal sealed class RecentPartitions
     public IEnumerable<(uint Number, bool HasNewSettings)> After(ulong index) =>
         _order.TakeWhile(p => p.ChangedAt > index).Select(p => (p.Number, p.SetAt > index));
 
+    /// <summary>Writes the count (4), and from the oldest on each partition (4) with the indexes of its settings and its change (8 each).</summary>
+    public void WriteTo(BinaryWriter writer)
+    {
+        writer.Write(_order.Count);
+        foreach (var (number, changedAt, setAt) in _order.Reverse())
+        {
+            writer.Write(number);
+            writer.Write(setAt);
+            writer.Write(changedAt);
+        }
+    }
+
+    public static RecentPartitions ReadFrom(BinaryReader reader)
+    {
+        var recent = new RecentPartitions();
+        for (var left = reader.ReadInt32(); left > 0; left--)
+        {
+            var number = reader.ReadUInt32();
+            recent.Add(number, reader.ReadUInt64(), isSettings: true);
+            recent.Add(number, reader.ReadUInt64());
+        }
+
+        return recent;
+    }
+
     public void Remove(uint number)
     {
         if (_nodes.Remove(number, out var node))

@@ -291,6 +291,7 @@ public sealed partial class StateMachine : IDisposable
         AddToHash(position, command, result.Span, _context.Records.WrittenHash);
         CompleteEntry(position);
         _context.Records.Complete();
+        JoinSavedHistory();
         _context.Trim();
     }
 
@@ -327,6 +328,7 @@ public sealed partial class StateMachine : IDisposable
         _sessions.EvictIdle(_time);
         AddToHash(position, [], [], 0);
         CompleteEntry(position);
+        JoinSavedHistory();
     }
 
     /// <summary>
