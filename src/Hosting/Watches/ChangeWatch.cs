@@ -142,7 +142,7 @@ internal sealed class ChangeWatch(IChangeSource source)
         // A position cannot have revision 0. The first entry of a log changes no key.
         cursor.Revision = Math.Max(first, 1);
         return new HistoryCompactedException(
-            "The change history no longer reaches back to the position of the watch: the watch has fallen behind, the nodes have restarted, "
+            "The change history no longer reaches back to the position of the watch: the watch has fallen behind, a node has crashed, "
             + "or a restore has replaced the tenant's data. Start a new watch, and then read the current state again.",
             Batch([]).Position);
     }

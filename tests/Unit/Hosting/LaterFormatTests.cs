@@ -53,7 +53,7 @@ public sealed class LaterFormatTests : IDisposable
         Assert.All(ReadAll(options.DataDirectory).Keys.Select(path => Path.GetFileName(path)), name =>
             Assert.True(
                 DataFormats.All.Any(f => f.IsOf(name))
-                    || name is "lock" or "reserve" or "clocks" or "wal-groups"
+                    || name is "lock" or "reserve" or "clocks" or "wal-groups" or "history"
                     || name.StartsWith("log.", StringComparison.Ordinal)
                     || name.EndsWith(".new", StringComparison.Ordinal),
                 name));

@@ -8,7 +8,7 @@ namespace RaftKv.Consensus.Groups.Node;
 
 /// <summary>
 /// The formats of all files that a data directory needs. Other files are empty (<c>lock</c>, <c>reserve</c>), are
-/// described by a manifest (<c>log.N</c>), or are optional (<see cref="ClockFile"/>).
+/// described by a manifest (<c>log.N</c>), or are optional (<see cref="ClockFile"/>, <see cref="HistoryFile"/>).
 /// </summary>
 internal static class DataFormats
 {

@@ -141,7 +141,7 @@ internal sealed partial class MemoryMonitor(int shard, ReplicaContext context, I
     private void FitCaches()
     {
         var configuration = context.Configuration;
-        var history = context.Histories.IsWatched
+        var history = context.Histories.IsWatched || context.Histories.WasWatched
             ? configuration.ChangeHistoryBytes : Math.Min(configuration.ChangeHistoryBytes, configuration.UnwatchedHistoryBytes);
         var full = new CacheSizes(
             configuration.StorePageBytes,

@@ -164,6 +164,9 @@ internal sealed partial class Shard : IWalCompletion
     /// <summary>Notifies a caller when no request is under way.</summary>
     public IdleNotifier Idle { get; }
 
+    /// <summary>Receives the change histories by group when the shard stops; null to drop them. Read it only after the stop.</summary>
+    public Dictionary<uint, SavedHistory>? KeptHistories { get; set; }
+
     /// <summary>
     /// When the last turn began, monotonic nanoseconds; <see cref="long.MaxValue"/> before the first. From any thread.
     /// </summary>
@@ -301,6 +304,8 @@ internal sealed partial class Shard : IWalCompletion
         {
             // Ends local reads of other threads before the stores are closed.
             replica.View.EndLease();
+            if (KeptHistories is { } kept && replica is { Halt: null, Machine.Applied.Index: > 0 })
+                kept[replica.Group] = replica.Machine.DetachHistory();
             replica.EndAll(refusal);
         }
 
