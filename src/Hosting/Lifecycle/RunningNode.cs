@@ -274,7 +274,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _node.Renewer.Dispose();
         _node.Metrics.Dispose();
         await Runtime.Shutdown.WaitForPartAsync(_scrubber.DisposeAsync().AsTask()).ConfigureAwait(false);
-        await Runtime.DisposeAsync().ConfigureAwait(false);
+        await HistoryHandover.DisposeAndSaveAsync(Runtime, Open.Directory, _loggers).ConfigureAwait(false);
         Open.Directory.Dispose();
         NodeLog.Stopped(
             _logger,

@@ -302,6 +302,7 @@ internal static class NodeStarter
                 NodeLog.LogDamageLeftOut(NodeLog.Create(loggers), leftOut);
             if (log.Recovery.RepairedDamage is { } repaired)
                 NodeLog.DamageRestored(NodeLog.Create(loggers), repaired);
+            HistoryHandover.Load(runtime, directory, loggers);
             return new OpenNode(runtime, directory, own, starts) { Peers = registry, Files = files as RepairingFileSystem };
         }
         catch
