@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.Encryption;
 using RaftKv.Hosting;
@@ -55,14 +56,12 @@ public sealed class WatchRestartTests : IAsyncDisposable
     public async Task Entries_after_the_last_checkpoint_are_reported_once()
     {
         await BeginAsync(3);
-        // A follower applies the writes of the others until its shards end.
-        foreach (var node in new[] { 2, 1 })
-        {
-            for (var stop = _cluster.StopAsync(node); !stop.IsCompleted;)
-                await WriteAsync(1);
-            await (await _cluster.StartAsync(node)).FirstReady;
-        }
-
+        await StopAsync();
+        await StartAsync();
+        await WriteAsync();
+        // The last step of a stop whose checkpoint was refused.
+        foreach (var node in _cluster.Nodes)
+            await HistoryHandover.DisposeAndSaveAsync(node!.Runtime, node.Running.Open.Directory, NullLoggerFactory.Instance);
         await StopAsync();
         await StartAsync();
         await AssertResumesAsync();
