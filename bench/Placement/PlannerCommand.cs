@@ -39,7 +39,8 @@ public static class PlannerCommand
             ($"t{i}", new TenantRecord { Id = i, InitialPartitionCount = 1, Partitions = [new(i, ring.GroupOf(i))] }))];
         var partitions = tenants.ToLookup(t => t.Record.Partitions[0].Group, t =>
             new PartitionReport(t.Record.Id, nodes * 4096L * 5_000 / t.Record.Id, Bytes: (100L << 30) / (tenantCount + 1 - t.Record.Id)));
-        List<LoadReport> reports = [.. Enumerable.Range(1, nodes).Select(n => (ulong)n).Select(node => new LoadReport(node, false, 4, 1L << 40, 1L << 40,
+        var numbers = Enumerable.Range(1, nodes).Select(n => (ulong)n);
+        List<LoadReport> reports = [.. numbers.Select(node => new LoadReport(node, IsManual: false, Shards: 4, 1L << 40, 1L << 40,
         [
             .. map.Groups.Where(g => g.Replicas.Contains(node))
                 .Select(g => new ReplicaReport(g.Number, map.PreferredLeaderOf(g.Number) == node, 0.5, [.. partitions[g.Number]])),

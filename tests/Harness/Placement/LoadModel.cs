@@ -158,7 +158,8 @@ internal sealed class LoadModel
 
     private ulong LeaderOf(DataGroup group) => Map.PreferredLeaderOf(group.Number);
 
-    private double Measure(Tenant tenant, DataGroup group, ulong node) => WorkOf(tenant, group, node) * (1 + (Noise * ((2 * _random.NextDouble()) - 1)));
+    private double Measure(Tenant tenant, DataGroup group, ulong node) =>
+        WorkOf(tenant, group, node) * (1 + (Noise * ((2 * _random.NextDouble()) - 1)));
 
     private double WorkOf(Tenant tenant, DataGroup group, ulong node)
     {

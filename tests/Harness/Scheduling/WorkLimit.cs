@@ -19,6 +19,9 @@ internal sealed class WorkLimit(Scheduler scheduler)
     private int _events;
     private int _accesses;
 
+    /// <summary>Replaces <see cref="MostEvents"/> for a run of many hours.</summary>
+    public long MaxEvents { get; set; } = MostEvents;
+
     private bool IsExceeded => _events + _accesses > MostInASecond;
 
     /// <summary>Counts an event.</summary>
@@ -28,8 +31,8 @@ internal sealed class WorkLimit(Scheduler scheduler)
         _events++;
         if (IsExceeded)
             throw new SimulationViolationException(Describe());
-        if (scheduler.Events > MostEvents)
-            throw new SimulationViolationException($"endless: more than {MostEvents} events in one run");
+        if (scheduler.Events > MaxEvents)
+            throw new SimulationViolationException($"endless: more than {MaxEvents} events in one run");
     }
 
     /// <summary>Counts an access to a record.</summary>

@@ -139,7 +139,8 @@ public sealed class BalanceKeeperTests
         Assert.Empty(ProblemsOf(single with { Backups = new() { ArchiveAgeSeconds = 5 } }));
         Assert.Equal(["Set up an archive"], ProblemsOf(single with { Backups = new() }));
         Assert.Equal(["Set up an archive"], ProblemsOf(single with { Backups = new() { AgeSeconds = 3 * 86_400 } }));
-        Assert.Equal(["Start a third node", "Set the clock of node n2"], ProblemsOf(single with { Nodes = [.. single.Nodes, new("n2", "b:1", true, -5_000)] }));
+        var pair = single with { Nodes = [.. single.Nodes, new("n2", "b:1", true, ClockAheadMs: -5_000)] };
+        Assert.Equal(["Start a third node", "Set the clock of node n2"], ProblemsOf(pair));
 
         static IEnumerable<string> ProblemsOf(ClusterDescription cluster) =>
             ClusterSummary.Of(cluster, new("n1", true, null, [])).Problems.Select(problem => problem.Text.Split('.')[0]);

@@ -15,6 +15,9 @@ internal sealed record BalanceLimits
     /// <summary>Bytes of keys and values that no group needs to give away.</summary>
     public long SmallBytes { get; init; } = 256 << 20;
 
+    /// <summary>Part of the time for which a shard must work to count as fully used. It needs the rest for bursts.</summary>
+    public double FullyBusy { get; init; } = 0.7;
+
     /// <summary>Minimum time between the beginnings of two moves.</summary>
     public TimeSpan Pace => Interval / 6;
 

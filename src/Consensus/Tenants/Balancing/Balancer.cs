@@ -16,8 +16,11 @@ internal sealed class Balancer(BalanceLimits limits, Func<ulong, string> nameOf)
     private int _shards;
     private int _samplesSinceMove;
 
-    // True from the first move for load until no further one helps.
-    private bool _isRelieving;
+    // True from a change of the cluster, or from the first move for load, until no further move helps.
+    private bool _isRelieving = true;
+
+    /// <summary>True if there are enough measurements for a decision.</summary>
+    public bool IsReady => _history.IsComplete;
 
     /// <summary>Adds the reports of all nodes with replicas for one interval.</summary>
     public void Add(IReadOnlyList<LoadReport> reports, GroupMap map)
@@ -28,11 +31,12 @@ internal sealed class Balancer(BalanceLimits limits, Func<ulong, string> nameOf)
         _samplesSinceMove++;
     }
 
-    /// <summary>True if there are enough measurements for a decision.</summary>
-    public bool IsReady => _history.IsComplete;
-
-    /// <summary>Drops the measurements, because the cluster has changed.</summary>
-    public void Forget() => _history.Clear();
+    /// <summary>Drops the measurements, because the cluster has changed. An overload just below the tolerance would cause moves hours later.</summary>
+    public void Forget()
+    {
+        _history.Clear();
+        _isRelieving = true;
+    }
 
     /// <summary>Returns the next step; null if the cluster is in balance. Call it while no partition moves.</summary>
     /// <param name="tenants">All tenants and databases, except the default tenant.</param>
@@ -52,7 +56,7 @@ internal sealed class Balancer(BalanceLimits limits, Func<ulong, string> nameOf)
             return Reserve(relief, map);
         }
 
-        var split = _samplesSinceMove >= LoadHistory.Length ? new SplitPlanner(layout, _shards).Next() : null;
+        var split = _samplesSinceMove >= LoadHistory.Length ? new SplitPlanner(layout, _shards, limits).Next() : null;
         if (split is PlannedSplit)
         {
             Forget();

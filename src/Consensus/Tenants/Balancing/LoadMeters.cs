@@ -4,7 +4,8 @@ namespace RaftKv.Consensus.Tenants.Balancing;
 
 /// <summary>The work or the size of a group or a node.</summary>
 /// <param name="name">Such as "group 3".</param>
-internal sealed class Meter(string name, bool isSize)
+/// <param name="importance">Factor for its overload.</param>
+internal sealed class Meter(string name, bool isSize, double importance)
 {
     public string Name => name;
 
@@ -23,8 +24,13 @@ internal sealed class Meter(string name, bool isSize)
 
     public void Add(double load) => (Load, Heaviest) = (Load + load, Math.Max(Heaviest, load));
 
-    /// <summary>Returns the square of the overload after a change. Each move lowers the sum of all penalties, so moves end.</summary>
-    public double PenaltyAfter(double change) => Math.Max(0, ((Load + change) / Fair) - 1) is var over ? over * over : 0;
+    /// <summary>Returns the penalty for the overload after a change. Each move lowers the sum of all penalties, so moves end.</summary>
+    /// <remarks>With the fourth power, the highest overload counts more than several small ones.</remarks>
+    public double PenaltyAfter(double change)
+    {
+        var over = importance * Math.Max(0, ((Load + change) / Fair) - 1);
+        return over * over * over * over;
+    }
 }
 
 /// <summary>A meter on which the partitions of a group count.</summary>
@@ -40,6 +46,9 @@ internal readonly record struct MeterUse(Meter Meter, bool IsLeader)
 /// </remarks>
 internal sealed class LoadMeters
 {
+    /// <summary>Nodes can hold different numbers of groups, so even nodes need uneven groups.</summary>
+    private const double GroupImportance = 1.0 / 3;
+
     private readonly Dictionary<uint, MeterUse[]> _uses = [];
 
     /// <param name="loads">Each partition's group and load.</param>
@@ -47,13 +56,13 @@ internal sealed class LoadMeters
     public LoadMeters(GroupMap map, IEnumerable<(uint Group, PartitionLoad Load)> loads, BalanceLimits limits, Func<ulong, string> nameOf)
     {
         var weighted = map.Groups.Where(g => g.Weight > 0).ToList();
-        var nodes = weighted.SelectMany(g => g.Replicas).Distinct().ToDictionary(node => node, node => CreatePair($"node {nameOf(node)}"));
+        var nodes = weighted.SelectMany(g => g.Replicas).Distinct().ToDictionary(node => node, node => CreatePair($"node {nameOf(node)}", 1));
         foreach (var group in map.Groups)
         {
             var leader = map.PreferredLeaderOf(group.Number);
             _uses[group.Number] =
             [
-                .. CreatePair($"group {group.Number}").Select(meter => new MeterUse(meter, IsLeader: true)),
+                .. CreatePair($"group {group.Number}", GroupImportance).Select(meter => new MeterUse(meter, IsLeader: true)),
                 .. group.Replicas.SelectMany(node => nodes.GetValueOrDefault(node, []), (node, meter) => new MeterUse(meter, node == leader)),
             ];
         }
@@ -89,5 +98,5 @@ internal sealed class LoadMeters
 
     public Meter SizeOf(uint group) => _uses[group][1].Meter;
 
-    private static Meter[] CreatePair(string name) => [new(name, isSize: false), new(name, isSize: true)];
+    private static Meter[] CreatePair(string name, double importance) => [new(name, isSize: false, importance), new(name, isSize: true, importance)];
 }

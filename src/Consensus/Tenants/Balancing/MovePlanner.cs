@@ -9,9 +9,9 @@ namespace RaftKv.Consensus.Tenants.Balancing;
 internal sealed record Tolerance(double Excess, double Relief, double Harm)
 {
     /// <summary>For the first move. Each number is far from that of <see cref="Continue"/>, so that noise cannot begin moves again.</summary>
-    public static Tolerance Begin { get; } = new(1.25, 0.02, 0.25);
+    public static Tolerance Begin { get; } = new(1.25, 0.01, 0.1);
 
-    public static Tolerance Continue { get; } = new(1.1, 0.005, 0.5);
+    public static Tolerance Continue { get; } = new(1.1, 0.002, 0.6);
 }
 
 /// <summary>Chooses the partition that should move next, and its group. Pure.</summary>

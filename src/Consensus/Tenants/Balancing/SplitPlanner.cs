@@ -5,11 +5,8 @@ namespace RaftKv.Consensus.Tenants.Balancing;
 /// Invariant: a tenant is split only up to its own maximum, and only if its requests can be divided (BalancerTests).
 /// </remarks>
 /// <param name="shards">Number of shards on all nodes. Further partitions would share a thread.</param>
-internal sealed class SplitPlanner(ClusterLayout layout, int shards)
+internal sealed class SplitPlanner(ClusterLayout layout, int shards, BalanceLimits limits)
 {
-    /// <summary>Part of the time for which a shard must work to count as fully used. It needs the rest for bursts.</summary>
-    private const double FullyBusy = 0.7;
-
     /// <summary>A partition is too large when a node has no room for this many further copies. A split needs room for two.</summary>
     private const int SpareCopies = 4;
 
@@ -27,7 +24,11 @@ internal sealed class SplitPlanner(ClusterLayout layout, int shards)
             return null;
         // Reads and writes show the keys. Without any, a large partition does not grow either.
         if (!partition.Load.IsDivisible)
-            return IsTooBusy(partition) ? new BalanceWait($"{need}, but a split would not help: most requests need one key, one tag or all keys") : null;
+        {
+            const string Reason = "most requests need one key, one tag or all keys";
+            return IsTooBusy(partition) ? new BalanceWait($"{need}, but a split would not help: {Reason}") : null;
+        }
+
         var wanted = Math.Min(2 * count, useful);
         if (record.MaxPartitionCount <= count)
             return new BalanceWait(
@@ -47,7 +48,7 @@ internal sealed class SplitPlanner(ClusterLayout layout, int shards)
         : null;
 
     /// <summary>If all groups are about as busy, the cluster needs more nodes instead.</summary>
-    private bool IsTooBusy(LoadedPartition partition) => partition.Load.LeaderBusy >= FullyBusy
+    private bool IsTooBusy(LoadedPartition partition) => partition.Load.LeaderBusy >= limits.FullyBusy
         && partition.Load.LeaderWork > Tolerance.Begin.Excess * layout.Meters.WorkOf(partition.Group).Fair;
 
     /// <summary>If each node holds each group, the halves would stay on the same nodes.</summary>

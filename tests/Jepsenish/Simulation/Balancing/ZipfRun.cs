@@ -28,6 +28,7 @@ internal sealed class ZipfRun : IWholeRun
     public ZipfRun(ulong seed, TimeSpan steadyTime)
     {
         _simulator = new Simulator(seed) { MaxTime = (long)(steadyTime + TimeSpan.FromHours(6)).TotalSeconds * SimulatedTime.Second };
+        _simulator.Scheduler.Work.MaxEvents = long.MaxValue;
         (_steadyTime, Trace) = (steadyTime, new RunTrace(_simulator.Scheduler));
     }
 
@@ -46,7 +47,7 @@ internal sealed class ZipfRun : IWholeRun
         while (!steps.IsCompleted)
             await Task.WhenAll([.. Enumerable.Range(0, RequestsPerSecond).Select(_ => CallAsync()), SleepAsync(TimeSpan.FromSeconds(1))]);
         await steps;
-        Trace.Add($"result: {_requests} requests, and none has failed");
+        Trace.Add($"result: {_requests} requests in {_simulator.Scheduler.Events} events, and none has failed");
         Assert.Empty(Trace.Defects);
     });
 
@@ -77,7 +78,7 @@ internal sealed class ZipfRun : IWholeRun
             excesses.Add(await MeasureAsync(TimeSpan.FromMinutes(7)));
         }
 
-        Trace.Add($"result: {when}, {Moves - first} moves have taken the busiest node from {excesses[0]:0.00} to {excesses[^1]:0.00} times the mean");
+        Trace.Add($"result: {when}, {Moves - first} moves took the busiest node from {excesses[0]:0.00} to {excesses[^1]:0.00} times the mean");
         Assert.InRange(excesses[^1], 1, Bar);
     }
 
@@ -111,7 +112,9 @@ internal sealed class ZipfRun : IWholeRun
         {
             NodeName = name, DataDirectory = $"/{name}", Members = [.. names.Select(member => new RaftKvMember(member, $"{member}.invalid:7001"))],
             Join = _nodes.FirstOrDefault()?.Address, Shards = 1, LogSegmentBytes = 1 << 20, MemoryBytes = 256 << 20, ScrubRate = 0,
-            ElectionTimeout = TimeSpan.FromSeconds(10), RequestTimeout = TimeSpan.FromSeconds(30), Balancing = new() { QuietWork = 4096 },
+            ElectionTimeout = TimeSpan.FromSeconds(10), HeartbeatInterval = TimeSpan.FromSeconds(2), RequestTimeout = TimeSpan.FromSeconds(30),
+            // A simulated shard always counts as busy.
+            Balancing = new() { QuietWork = 4096, FullyBusy = double.PositiveInfinity },
         };
     }
 }

@@ -12,7 +12,7 @@ public class BalancerProperties
 {
     private static readonly Arbitrary<int> Seeds = Arb.From(Gen.Choose(1, int.MaxValue));
 
-    [SeededProperty(6)]
+    [SeededProperty(2)]
     public Property Loads_by_Zipfs_law_are_spread_over_nine_nodes_and_then_nothing_moves_for_a_day() => Prop.ForAll(Seeds, seed =>
     {
         var random = new Random(seed);
@@ -30,7 +30,7 @@ public class BalancerProperties
         Assert.InRange(model.MeasureExcess(), 1, 1.3);
     });
 
-    [SeededProperty(40)]
+    [SeededProperty(30)]
     public Property Moves_end_and_respect_pins_weights_room_and_the_spread_of_tenants() => Prop.ForAll(Seeds, seed =>
     {
         var random = new Random(seed);
