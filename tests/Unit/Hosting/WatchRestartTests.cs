@@ -154,6 +154,10 @@ public sealed class WatchRestartTests : IAsyncDisposable
         await StopAsync();
         Assert.Contains(Secret, File.ReadAllText(FileOf(0)), StringComparison.Ordinal);
         await StartAsync();
+        // The former groups of a partition have had its changes too.
+        await _cluster[0].Tenants.MoveAsync("shop", 0, await _cluster[0].Groups.AddAsync(weight: 1));
+        await _cluster[0].Tenants.AlterAsync("shop", settings => settings with { Partitions = 2 });
+        await Wait.UntilAsync(async () => (await _cluster[0].Tenants.DescribeAsync("shop")).Groups.Count == 2);
         await _cluster[0].Tenants.DropAsync("shop");
         await Wait.SimulatedAsync(TimeSpan.FromSeconds(5), default);
         await StopAsync();

@@ -41,6 +41,7 @@ public sealed class ChangeHistory : IDisposable
 
     // The history of a partition that the current entry receives.
     private (uint Partition, ulong Since, byte[] Entries, long TimeShift)? _received;
+    private uint? _dropped;
     private ulong _loadedAt;
 
     // Index of the latest raise of revisions. Earlier indexes have had other offsets.
@@ -90,7 +91,8 @@ public sealed class ChangeHistory : IDisposable
     /// <summary>Replaces the content by the saved history if that ends with the last applied entry. Drops one that can no longer do so.</summary>
     internal void JoinSaved(HistoryEnd applied)
     {
-        if (_saved is not { } saved || applied.Position.Index < saved.End.Position.Index)
+        // A later time at an earlier index shows that the directory was put back without the file.
+        if (_saved is not { } saved || (applied.Position.Index < saved.End.Position.Index && applied.Position.Time <= saved.End.Position.Time))
             return;
         _saved = null;
         if (applied != saved.End)
@@ -187,9 +189,13 @@ public sealed class ChangeHistory : IDisposable
     internal void Receive(uint partition, ulong since, ReadOnlySpan<byte> entries, long timeShift) =>
         _received = (partition, since, entries.ToArray(), timeShift);
 
+    /// <summary>Notes that the current entry removes the copy of a partition that has left. Its new group has its changes.</summary>
+    internal void DropReleased(uint partition) => _dropped = partition;
+
     /// <summary>Drops the changes of the current entry.</summary>
     internal void DiscardOpenEntry()
     {
+        _dropped = null;
         if (_runs.Count == 0 && _received is null)
             return;
         _received = null;
@@ -217,6 +223,8 @@ public sealed class ChangeHistory : IDisposable
             Append(_runs[0].Partition, index, _open.Span);
         else if (_runs.Count > 1)
             AppendSeveral(index);
+        if (_dropped is { } number && _partitions.FindAny(number) is { } released)
+            HistoryOf(released).BeginAfter(index + released.Offset);
         DiscardOpenEntry();
     }
 
@@ -279,7 +287,11 @@ public sealed class ChangeHistory : IDisposable
         if (_partitions.FindAny(number) is not { Transfer.Phase: not PartitionPhase.Importing } partition)
             return;
         var revision = index + partition.Offset;
-        HistoryOf(partition).Append(revision, changes);
+        // The saved history has the changes of a replay, and must not lose its memory to their copies.
+        if (_saved is null || _budget.IsHalfFree)
+            HistoryOf(partition).Append(revision, changes);
+        else
+            HistoryOf(partition).BeginAfter(revision);
         _recent.Add(number, index);
         if (Listener is not { } listener)
             return;

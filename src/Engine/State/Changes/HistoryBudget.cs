@@ -23,6 +23,8 @@ public sealed class HistoryBudget(long bytes)
     /// <summary>True if a watch has read one of the histories in the node's previous run. It may come back for them.</summary>
     public bool WasWatched { get; internal set; }
 
+    internal bool IsHalfFree => Used <= _limit / 2;
+
     /// <summary>Changes the limit. If more is in use, the histories above their equal share lose their oldest changes.</summary>
     public void SetLimit(long limit)
     {

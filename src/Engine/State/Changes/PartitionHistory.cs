@@ -85,6 +85,12 @@ internal sealed class PartitionHistory
     public void RestartAfter(ulong revision)
     {
         Sometimes.Reached(Sometimes.ChangeTooLargeToTell);
+        BeginAfter(revision);
+    }
+
+    /// <summary>Drops all changes up to a revision, which is the latest.</summary>
+    public void BeginAfter(ulong revision)
+    {
         Clear();
         Since = revision;
     }

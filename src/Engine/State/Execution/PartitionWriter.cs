@@ -107,6 +107,10 @@ internal sealed class PartitionWriter(CommandContext context, StagedState state,
                 WriteRecord(new Partition(0, context.Partition.Offset, default), []);
             context.Records.Clear(new Space(context.PartitionNumber, Keyspace.Partition));
         }
+        else
+        {
+            context.Records.History.DropReleased(context.PartitionNumber);
+        }
 
         context.Records.Clear(new Space(context.PartitionNumber, Keyspace.Guards));
         return Clear();
