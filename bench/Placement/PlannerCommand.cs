@@ -43,7 +43,7 @@ public static class PlannerCommand
         List<LoadReport> reports = [.. numbers.Select(node => new LoadReport(node, IsManual: false, Shards: 4, 1L << 40, 1L << 40,
         [
             .. map.Groups.Where(g => g.Replicas.Contains(node))
-                .Select(g => new ReplicaReport(g.Number, map.PreferredLeaderOf(g.Number) == node, 0.5, [.. partitions[g.Number]])),
+                .Select(g => new ReplicaReport(g.Number, map.PreferredLeaderOf(g.Number) == node, 0.5, 0, [.. partitions[g.Number]])),
         ]))];
         var balancer = new Balancer(new(), node => $"n{node}");
         while (!balancer.IsReady)

@@ -95,6 +95,9 @@ public sealed record PartitionMoveRecord(string Tenant, uint Owner, uint Partiti
     [JsonPropertyName("sent")]
     public long SentBytes { get; init; }
 
+    /// <summary>Grows while the move comes closer to its end. One that has sent its partition twice only follows its clients' writes.</summary>
+    internal long Progress => Math.Min(SentBytes, 2 * Bytes);
+
     public static ReadOnlyMemory<byte> Prefix { get; } = Encoding.UTF8.GetBytes("moving/");
 
     /// <summary>Returns the catalogue key for a partition, which has at most one move.</summary>

@@ -51,6 +51,9 @@ public sealed record TenantRecord : CatalogueObject
     [JsonPropertyName("wanted")]
     public int TargetPartitionCount { get; init; }
 
+    /// <summary>True if the cluster itself has last set <see cref="TargetPartitionCount"/>.</summary>
+    public bool IsTargetAutomatic { get; init; }
+
     /// <summary>Number of partitions up to which the cluster may split the tenant by itself; 0 if it must not.</summary>
     public int MaxPartitionCount { get; init; }
 

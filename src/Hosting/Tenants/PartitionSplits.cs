@@ -42,9 +42,19 @@ internal sealed class PartitionSplits(Catalogue catalogue, TenantClients clients
             || !entry.Record.Write().SequenceEqual(split.Record.Write())
             || await catalogue.FindRestoreAsync(split.Tenant, cancellationToken).ConfigureAwait(false) is not (null, var lastRestore))
             return false;
-        TenantRecords.AddChange(update, split.Tenant, entry.Record with { TargetPartitionCount = split.Partitions }, entry.Revision);
+        var changed = entry.Record with { TargetPartitionCount = split.Partitions, IsTargetAutomatic = true };
+        TenantRecords.AddChange(update, split.Tenant, changed, entry.Revision);
         return await catalogue.TryWriteAsync(update.Require(CatalogueKeys.LastRestore, lastRestore), cancellationToken).ConfigureAwait(false) != 0;
     }
+
+    /// <summary>True if a tenant has a guard whose keys a split could separate from their lock.</summary>
+    /// <remarks>The tenant's quota of operations does not apply here: a tenant that has used it up would delay the others.</remarks>
+    public async Task<bool> HasSeparableGuardAsync(string name, CancellationToken cancellationToken) =>
+        await clients.OpenRecord(name).FindSeparableGuardAsync(cancellationToken).ConfigureAwait(false) is not null;
+
+    /// <summary>True if an operator has lowered the maximum or pinned a partition since the cluster has decided to split.</summary>
+    private static bool IsOverruled(TenantRecord record) =>
+        record.IsTargetAutomatic && (record.MaxPartitionCount < record.TargetPartitionCount || record.Partitions.Any(p => p.IsPinned));
 
     private async Task<bool> TryBeginSplitAsync(
         ReadOnlyMemory<byte> note, string name, IReadOnlyCollection<PartitionMoveRecord> underWay, CancellationToken cancellationToken)
@@ -67,6 +77,13 @@ internal sealed class PartitionSplits(Catalogue catalogue, TenantClients clients
         var remaining = record.Partitions.Where(p => !catalogue.Executor.IsGivenUp(p.Group)).ToList();
         if (remaining.Count == 0)
             return false;
+        if (IsOverruled(record))
+        {
+            await records.ChangeAsync(name, now => IsOverruled(now) ? now with { TargetPartitionCount = 0 } : now, cancellationToken)
+                .ConfigureAwait(false);
+            return false;
+        }
+
         if (record.Partitions.Count == 1 && !await MaySplitAsync(name, record, cancellationToken).ConfigureAwait(false))
             return false;
         // A moving partition can wait long for a group without a leader, so partitions that do not move come first.
@@ -103,8 +120,7 @@ internal sealed class PartitionSplits(Catalogue catalogue, TenantClients clients
         // While the note exists, the partition may not know of the split. The removal of the note triggers another check.
         if (await catalogue.RevisionOfAsync(TenantChange.Of(name, record).Key, cancellationToken).ConfigureAwait(false) != 0)
             return false;
-        // The tenant's quota of operations does not apply here: a tenant that has used it up would delay the others.
-        if (await clients.OpenRecord(name).FindSeparableGuardAsync(cancellationToken).ConfigureAwait(false) is null)
+        if (!await HasSeparableGuardAsync(name, cancellationToken).ConfigureAwait(false))
             return true;
         await records.ChangeAsync(name, present => present.Id == record.Id ? present with { TargetPartitionCount = 0 } : present, cancellationToken)
             .ConfigureAwait(false);

@@ -146,7 +146,7 @@ internal sealed class TenantAdministration(
         var tenant = new PinnedRecord(catalogue, TenantRules.CheckName(name));
         var (present, _) = await tenant.GetAsync(cancellationToken).ConfigureAwait(false);
         if (present is { Id: not 0, Partitions.Count: 1 }
-            && Next(present).PossiblePartitions > 1
+            && Next(present) is var next && (next.Partitions > 1 || next.MaxPartitions > Math.Max(1, present.MaxPartitionCount))
             && await clients.Open(name).FindSeparableGuardAsync(cancellationToken).ConfigureAwait(false) is { } guard)
             throw new ArgumentException(
                 $"More partitions could separate the keys '{guard.Prefix}...' of tenant {name} from the lock '{guard.Lock}' that guards them. "
@@ -173,7 +173,8 @@ internal sealed class TenantAdministration(
                 throw new ArgumentException(
                     "The default tenant has one partition: create a tenant for keys that are to be spread over several groups.", nameof(change));
             var target = settings.Partitions > record.Partitions.Count ? settings.Partitions : 0;
-            return TenantRules.Apply(record, settings) with { TargetPartitionCount = target };
+            var isAutomatic = record.IsTargetAutomatic && target == record.TargetPartitionCount;
+            return TenantRules.Apply(record, settings) with { TargetPartitionCount = target, IsTargetAutomatic = isAutomatic };
         }
     }
 

@@ -42,6 +42,9 @@ internal sealed class LoadModel
     /// <inheritdoc cref="ReplicaReport.Busy"/>
     public double Busy { get; set; } = 0.3;
 
+    /// <inheritdoc cref="ReplicaReport.ShardWork"/>
+    public long ShardWork { get; set; }
+
     /// <summary>Bytes that each node can still store.</summary>
     public Func<ulong, long> RoomOf { get; set; } = _ => 1L << 50;
 
@@ -131,16 +134,17 @@ internal sealed class LoadModel
             return false;
         }
 
+        _balancer.OnBegun(step, Map);
         Steps.Add(step);
         return true;
     }
 
     private LoadReport Report(ulong node) => new(node, IsManual: false, Shards: 2, MemoryRoom: 1L << 50, RoomOf(node),
     [
-        .. Map.Groups.Where(g => g.Replicas.Contains(node)).Select(g => new ReplicaReport(g.Number, node == LeaderOf(g), Busy,
+        .. Map.Groups.Where(g => g.Replicas.Contains(node)).Select(g => new ReplicaReport(g.Number, node == LeaderOf(g), Busy, ShardWork,
         [
             .. PartitionsOf(g).Select(p => new PartitionReport(
-                p.Number, (long)Measure(p.Tenant, g, node), p.Tenant.IsDivisible, node == LeaderOf(g) ? p.Tenant.PartitionBytes : 0)),
+                p.Number, (long)Measure(p.Tenant, g, node), p.Tenant.Use, node == LeaderOf(g) ? p.Tenant.PartitionBytes : 0)),
         ])),
     ]);
 
@@ -178,7 +182,7 @@ internal sealed class LoadModel
 
         public long Bytes { get; set; }
 
-        public bool IsDivisible { get; set; } = true;
+        public KeyUse Use { get; set; } = KeyUse.Scattered;
 
         public long PartitionBytes => Bytes / Record.Partitions.Count;
 

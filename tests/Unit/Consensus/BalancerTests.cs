@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants.Balancing;
 using RaftKv.Tests.Harness.Placement;
 using Xunit;
@@ -118,7 +119,7 @@ public sealed class BalancerTests
             _model.Wait);
         tenant.Record = tenant.Record with { MaxPartitionCount = 3 };
         _model.Pass(60);
-        Assert.Equal([2, 3], _model.Steps.OfType<PlannedSplit>().Select(split => split.Partitions));
+        Assert.Equal([2], _model.Steps.OfType<PlannedSplit>().Select(split => split.Partitions));
     }
 
     [Fact]
@@ -138,13 +139,17 @@ public sealed class BalancerTests
     }
 
     [Fact]
-    public void Neither_a_busy_key_nor_a_pinned_tenant_nor_a_full_node_leads_to_a_split()
+    public void No_split_begins_for_a_busy_key_or_without_room_or_near_a_quota_or_against_a_pin()
     {
         var tenant = AddSplittable(50_000, GiB);
-        (_model.Busy, tenant.IsDivisible) = (0.9, false);
+        (_model.Busy, tenant.Use) = (0.9, KeyUse.OneKey);
         AssertWaits("a split would not help");
-        (tenant.IsDivisible, _model.RoomOf) = (true, _ => GiB);
+        tenant.Use = KeyUse.Joint;
+        AssertWaits("a split would not help");
+        (tenant.Use, _model.RoomOf) = (KeyUse.Scattered, _ => GiB);
         AssertWaits("node n1 has no room");
+        tenant.Record = tenant.Record with { MaxBytes = 3 * GiB / 2 };
+        AssertWaits("over half of a quota");
         tenant.Pin();
         AssertWaits("an operator has chosen");
 
@@ -153,6 +158,44 @@ public sealed class BalancerTests
             Assert.Equal(0, _model.Pass(30));
             Assert.Contains(reason, _model.Wait!.Text, StringComparison.Ordinal);
         }
+    }
+
+    [Fact]
+    public void A_tenant_is_not_split_for_other_work_on_its_shard()
+    {
+        AddSplittable(5_000);
+        (_model.Busy, _model.ShardWork) = (0.9, 20_000 * 4096);
+        Assert.Equal((0, null), (_model.Pass(30), _model.Wait));
+    }
+
+    [Fact]
+    public void A_wait_that_needs_attention_is_told_first()
+    {
+        _model.Add(50_000, group: 1).Use = KeyUse.OneKey;
+        _model.Add(50_000, group: 2);
+        _model.Busy = 0.9;
+        _model.Pass(10);
+        Assert.Equal("raftkv tenant alter t1 --max-partitions 2", _model.Wait!.Command);
+    }
+
+    [Fact]
+    public void A_short_lack_of_room_splits_nothing()
+    {
+        AddSplittable(100, 10 * GiB);
+        _model.Nodes = 4;
+        _model.Pass(20);
+        _model.RoomOf = _ => 30 * GiB;
+        Assert.Equal(0, _model.Pass(4));
+    }
+
+    [Fact]
+    public void The_nodes_of_a_group_with_more_weight_keep_more_data()
+    {
+        var model = new LoadModel(seed: 1, groups: 9, nodes: 9) { Noise = 0 };
+        model.Map = model.Map.With(model.Map.Groups[2] with { Weight = 4 });
+        foreach (var group in model.Map.Groups.SelectMany(g => Enumerable.Repeat(g.Number, 4 * g.Weight)))
+            model.Add(0, GiB, group: group);
+        Assert.Equal(0, model.Pass(30));
     }
 
     [Fact]

@@ -59,7 +59,8 @@ public sealed class BalanceKeeperTests
     [Fact]
     public async Task One_node_with_manual_placement_stops_all_moves()
     {
-        await using var cluster = await StartAsync(o => o.ManualPlacement = o.NodeName.EndsWith('2'));
+        var count = 0;
+        await using var cluster = await StartAsync(o => o.ManualPlacement = ++count == 2);
         var node = cluster.Nodes[0].Node;
         var group = await CreateNeighboursAsync(node);
         await FillAsync(node, "pinned", "free");
@@ -114,6 +115,19 @@ public sealed class BalanceKeeperTests
             ClusterSummary.Of(node.Describe(), node.DescribeReadiness()).Problems, p => p.Command == "raftkv tenant alter busy --max-partitions 2");
         Assert.Single((await node.Tenants.DescribeAsync("busy")).Groups);
         await Wait.UntilAsync(() => node.Describe().Balancing is null);
+    }
+
+    [Fact]
+    public async Task A_lower_maximum_ends_a_doubling_that_has_begun()
+    {
+        await using var cluster = await StartAsync();
+        var (node, parts) = (cluster.Nodes[0].Node, cluster.Nodes[0].Node.Parts);
+        await node.Tenants.CreateAsync("a", new() { Partitions = 16, MaxPartitions = 32 });
+        var record = (await parts.Catalogue.FindTenantAsync("a", default))!;
+        Assert.True(await parts.Tenants.Splits.TryRequestAsync(new("a", record, 32, ""), new CatalogueUpdate(), default));
+        await node.Tenants.AlterAsync("a", settings => settings with { MaxPartitions = 0 });
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(10), default);
+        Assert.InRange((await node.Tenants.DescribeAsync("a")).Settings.Partitions, 16, 18);
     }
 
     [Fact]

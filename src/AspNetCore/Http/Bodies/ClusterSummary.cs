@@ -171,7 +171,7 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
         if (cluster.Nodes is [{ Alive: true }, { Alive: true }])
             yield return new("Start a third node. Two nodes are no safer than one.");
         foreach (var node in cluster.Nodes.Where(n => n is { Alive: true, ClockAheadMs: <= -WrongClockMs or >= WrongClockMs }))
-            yield return new(Text($"Set the clock of node {node.Name}. It differs from the others by {Math.Abs(node.ClockAheadMs!.Value) / 1000} s."));
+            yield return new(Text($"Set the clock of node {node.Name}. It is wrong by {Math.Abs(node.ClockAheadMs!.Value) / 1000} s."));
         // An archive has problems of its own.
         if (cluster.Backups is { ArchiveAgeSeconds: null, AgeSeconds: null or > OldBackupSeconds } backups)
             yield return new($"Set up an archive. The cluster has no backup{(backups.AgeSeconds is null ? "" : " of the last two days")}. "

@@ -92,12 +92,12 @@ public sealed class PeerMessages(NodeRuntime node, ulong self, ITransport transp
         TrySend([peer], message.Length, (outbox, to) => outbox.AddBroadcast(to, message));
     }
 
-    internal void OnBroadcast(ReadOnlySpan<byte> message)
+    internal void OnBroadcast(ReadOnlySpan<byte> bytes)
     {
-        if (message.StartsWith(ReportMark))
-            ReportReceived?.Invoke(message[ReportMark.Length..]);
+        if (bytes.StartsWith(ReportMark))
+            ReportReceived?.Invoke(bytes[ReportMark.Length..]);
         else
-            BroadcastReceived?.Invoke(message);
+            BroadcastReceived?.Invoke(bytes);
     }
 
     private ulong[] FindPeers(bool answering)

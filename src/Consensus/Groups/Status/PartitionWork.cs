@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.IO.Hashing;
+using System.Numerics;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 
@@ -48,14 +49,14 @@ internal sealed class PartitionWork
         counts.AddSample(key.IsEmpty ? AllClasses : ClassOf(key), work);
     }
 
-    /// <summary>Returns the work since the last call. It is divisible unless half of it needs one key, one tag, or all keys.</summary>
-    public Dictionary<uint, (long Work, bool IsDivisible)> Take()
+    /// <summary>Returns the work since the last call.</summary>
+    public Dictionary<uint, (long Work, KeyUse Use)> Take()
     {
-        var taken = new Dictionary<uint, (long, bool)>();
+        var taken = new Dictionary<uint, (long, KeyUse)>();
         foreach (var (partition, counts) in _counts)
         {
             if (Interlocked.Exchange(ref counts.Work, 0) is > 0 and var work)
-                taken[partition] = (work, counts.TakeDivisibility());
+                taken[partition] = (work, counts.TakeUse());
             else
                 _counts.TryRemove(partition, out _);
         }
@@ -105,23 +106,28 @@ internal sealed class PartitionWork
 
         // Threads can overwrite each other's samples.
         private long[]? _workByClass;
-        private long _sampledWork;
+        private long _jointWork;
         private int _samples;
 
         public void AddSample(int classes, long work)
         {
-            var byClass = _workByClass ??= new long[Classes];
-            for (var i = 0; i < Classes; i++)
-                byClass[i] += (classes >> i & 1) * work;
-            (_sampledWork, _samples) = (_sampledWork + work, _samples + 1);
+            if (BitOperations.IsPow2(classes))
+                (_workByClass ??= new long[Classes])[BitOperations.Log2((uint)classes)] += work;
+            else
+                _jointWork += work;
+            _samples++;
         }
 
-        public bool TakeDivisibility()
+        public KeyUse TakeUse()
         {
-            var isDivisible = _samples >= FewestSamples && _workByClass is { } byClass && 2 * byClass.Max() < _sampledWork;
+            var (most, all) = (_workByClass?.Max() ?? 0, (_workByClass?.Sum() ?? 0) + _jointWork);
+            var use = _samples < FewestSamples ? KeyUse.Unknown
+                : 2 * most >= all ? KeyUse.OneKey
+                : 2 * (most + _jointWork) >= all ? KeyUse.Joint
+                : KeyUse.Scattered;
             _workByClass.AsSpan().Clear();
-            (_sampledWork, _samples) = (0, 0);
-            return isDivisible;
+            (_jointWork, _samples) = (0, 0);
+            return use;
         }
     }
 }

@@ -1,18 +1,17 @@
 using RaftKv.Consensus.Groups;
-using RaftKv.Engine.Store;
 
 namespace RaftKv.Consensus.Tenants.Balancing;
 
 /// <summary>Decides from the nodes' reports which partition moves or is split next. It has no clock and sends nothing. Not thread-safe.</summary>
 /// <remarks>
 /// Invariant: a steady load ends in no move, also with the noise of real measurements (BalancerProperties).
-/// Invariant: a split, which cannot be undone, is decided only from measurements after the last move for load (BalancerTests).
+/// Invariant: a split, which cannot be undone, is decided only from measurements after the end of the last move (BalancerTests).
 /// </remarks>
 /// <param name="nameOf">Returns the name of a node.</param>
 internal sealed class Balancer(BalanceLimits limits, Func<ulong, string> nameOf)
 {
     private readonly LoadHistory _history = new();
-    private Dictionary<ulong, StateSize> _rooms = [];
+    private readonly NodeRooms _rooms = new();
     private int _shards;
     private int _samplesSinceMove;
 
@@ -26,22 +25,42 @@ internal sealed class Balancer(BalanceLimits limits, Func<ulong, string> nameOf)
     public void Add(IReadOnlyList<LoadReport> reports, GroupMap map)
     {
         _history.Add(reports, map.DefaultRoute.Group);
-        _rooms = reports.ToDictionary(report => report.Node, report => new StateSize(report.DiskRoom, report.MemoryRoom));
+        _rooms.Add(reports);
         _shards = reports.Sum(report => report.Shards);
         _samplesSinceMove++;
     }
 
-    /// <summary>Drops the measurements, because the cluster has changed. An overload just below the tolerance would cause moves hours later.</summary>
+    /// <summary>Drops the measurements, because the cluster has changed.</summary>
+    /// <remarks>The next plan is thorough: an overload just below the tolerance could otherwise begin moves hours later.</remarks>
     public void Forget()
     {
         _history.Clear();
         _isRelieving = true;
     }
 
+    /// <summary>Notes that a partition is moving, for whatever reason.</summary>
+    public void OnMoving() => _samplesSinceMove = 0;
+
+    /// <summary>Notes that a planned move or split has begun.</summary>
+    public void OnBegun(BalanceStep step, GroupMap map)
+    {
+        OnMoving();
+        if (step is not PlannedMove { Move: var move })
+        {
+            Forget();
+            return;
+        }
+
+        foreach (var node in map.Find(move.To)?.Replicas ?? [])
+            _rooms.Reserve(node, _history.LoadOf(move.Partition).Copy);
+    }
+
     /// <summary>Returns the next step; null if the cluster is in balance. Call it while no partition moves.</summary>
     /// <param name="tenants">All tenants and databases, except the default tenant.</param>
     /// <param name="resting">Partitions that have moved a short time ago.</param>
-    public BalanceStep? Next(GroupMap map, IEnumerable<(string Name, TenantRecord Record)> tenants, IReadOnlySet<uint> resting)
+    /// <param name="guarded">Ids of the tenants whose guards are known to forbid a split.</param>
+    public BalanceStep? Next(
+        GroupMap map, IEnumerable<(string Name, TenantRecord Record)> tenants, IReadOnlySet<uint> resting, IReadOnlySet<uint>? guarded = null)
     {
         if (!IsReady)
             return null;
@@ -51,31 +70,13 @@ internal sealed class Balancer(BalanceLimits limits, Func<ulong, string> nameOf)
         var relief = moves?.Relieve(_isRelieving ? Tolerance.Continue : Tolerance.Begin);
         _isRelieving = relief is not null;
         if (relief is not null)
-        {
-            _samplesSinceMove = 0;
-            return Reserve(relief, map);
-        }
-
-        var split = _samplesSinceMove >= LoadHistory.Length ? new SplitPlanner(layout, _shards, limits).Next() : null;
-        if (split is PlannedSplit)
-        {
-            Forget();
-            return split;
-        }
-
-        return moves?.Spread() is { } spread ? Reserve(spread, map) : split ?? moves?.Explain();
-    }
-
-    /// <summary>Takes the room of a move from its nodes, until their next reports.</summary>
-    private PlannedMove Reserve(PlannedMove planned, GroupMap map)
-    {
-        var copy = _history.LoadOf(planned.Move.Partition).Copy;
-        foreach (var node in map.Find(planned.Move.To)!.Replicas)
-        {
-            var room = _rooms.GetValueOrDefault(node);
-            _rooms[node] = new(room.DiskBytes - copy.DiskBytes, room.IndexBytes - copy.IndexBytes);
-        }
-
-        return planned;
+            return relief;
+        var splits = new SplitPlanner(layout, _shards, guarded ?? new HashSet<uint>(), limits).Plan().ToList();
+        var isCalm = _samplesSinceMove >= LoadHistory.Length;
+        if (splits.Find(step => step is PlannedSplit) is { } split)
+            return isCalm ? split : null;
+        if (moves?.Spread() is { } spread)
+            return spread;
+        return splits.Where(_ => isCalm).Append(moves?.Explain()).OfType<BalanceWait>().MaxBy(wait => wait.NeedsAttention);
     }
 }

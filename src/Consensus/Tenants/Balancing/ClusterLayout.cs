@@ -1,6 +1,5 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
-using RaftKv.Engine.Store;
 
 namespace RaftKv.Consensus.Tenants.Balancing;
 
@@ -17,15 +16,15 @@ internal sealed record LoadedPartition(string Tenant, TenantRecord Record, int I
 /// <summary>Where the partitions are, what they cost, and how much room the nodes have. The input of one plan.</summary>
 internal sealed class ClusterLayout
 {
-    private readonly IReadOnlyDictionary<ulong, StateSize> _rooms;
+    private readonly NodeRooms _rooms;
     private readonly Dictionary<(uint Tenant, uint Group), IReadOnlyList<uint>> _freeGroups = [];
     private readonly IReadOnlyList<uint> _allGroups;
 
     /// <param name="rooms">The room that each node has left.</param>
     /// <param name="nameOf">Returns the name of a node.</param>
     public ClusterLayout(
-        GroupMap map, IEnumerable<(string Name, TenantRecord Record)> tenants, LoadHistory history, IReadOnlyDictionary<ulong, StateSize> rooms,
-        BalanceLimits limits, Func<ulong, string> nameOf)
+        GroupMap map, IEnumerable<(string Name, TenantRecord Record)> tenants, LoadHistory history, NodeRooms rooms, BalanceLimits limits,
+        Func<ulong, string> nameOf)
     {
         (Map, _rooms, NameOf) = (map, rooms, nameOf);
         Groups = [.. map.Groups.Where(g => g.Weight > 0).Select(g => new WeightedGroup(g.Number, g.Weight))];
@@ -66,17 +65,20 @@ internal sealed class ClusterLayout
         return free;
     }
 
-    /// <summary>Returns a node of a group that has no room for some copies of a partition; 0 if all have.</summary>
-    public ulong FindFullNode(uint group, in PartitionLoad load, int copies = 2)
+    /// <summary>Returns a node of a group that has no room for two copies of a partition now; 0 if all have.</summary>
+    public ulong FindFullNode(uint group, in PartitionLoad load)
     {
         var replicas = Map.Find(group)!.Replicas;
         for (var i = 0; i < replicas.Count; i++)
         {
-            var room = _rooms.GetValueOrDefault(replicas[i]);
-            if (room.DiskBytes < copies * load.Copy.DiskBytes || room.IndexBytes < copies * load.Copy.IndexBytes)
+            if (!_rooms.HasRoom(replicas[i], load.Copy, copies: 2))
                 return replicas[i];
         }
 
         return 0;
     }
+
+    /// <summary>True if a node of a partition has had no room for some more copies of it in any of the latest reports.</summary>
+    public bool LacksRoomFor(LoadedPartition partition, int copies) =>
+        Map.Find(partition.Group)!.Replicas.Any(node => !_rooms.HasHadRoom(node, partition.Load.Copy, copies));
 }

@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Store;
 
 namespace RaftKv.Consensus.Tenants.Balancing;
@@ -11,11 +12,13 @@ internal readonly record struct PartitionLoad(double LeaderWork, double Follower
     /// <summary>Room that a second copy needs on each of its nodes.</summary>
     public StateSize Copy { get; init; }
 
-    /// <inheritdoc cref="ReplicaReport.Busy"/>
+    /// <summary>The most keys and elements that it has had.</summary>
+    public (long Keys, long Elements) Counts { get; init; }
+
+    /// <summary>The <see cref="ReplicaReport.Busy"/> of its leader, if it causes half of the work on that shard; otherwise 0.</summary>
     public double LeaderBusy { get; init; }
 
-    /// <summary>True if a split would divide the work.</summary>
-    public bool IsDivisible { get; init; }
+    public KeyUse Use { get; init; }
 }
 
 /// <summary>
@@ -46,7 +49,7 @@ internal sealed class LoadHistory
                 {
                     var sum = sample.GetValueOrDefault(partition.Number);
                     sample[partition.Number] = replica.IsLeader
-                        ? AddLeader(sum, partition, replica.Busy)
+                        ? AddLeader(sum, partition, 2 * partition.Work >= replica.ShardWork ? replica.Busy : 0)
                         : sum with { FollowerWork = sum.FollowerWork + ((double)partition.Work / followers) };
                 }
             }
@@ -64,7 +67,8 @@ internal sealed class LoadHistory
         {
             Copy = new(loads.Max(static l => l.Copy.DiskBytes), loads.Max(static l => l.Copy.IndexBytes)),
             LeaderBusy = Median(static l => l.LeaderBusy),
-            IsDivisible = 2 * loads.Count(static l => l.IsDivisible) > loads.Length,
+            Counts = (loads.Max(static l => l.Counts.Keys), loads.Max(static l => l.Counts.Elements)),
+            Use = Array.Find(loads, one => 2 * loads.Count(other => other.Use == one.Use) > loads.Length).Use,
         };
 
         double Median(Func<PartitionLoad, double> value)
@@ -85,6 +89,7 @@ internal sealed class LoadHistory
         // On disk, the header of a record is about as long as its key's index.
         Copy = report.Bytes > sum.Bytes ? new(report.Bytes + report.IndexBytes, report.IndexBytes) : sum.Copy,
         LeaderBusy = Math.Max(sum.LeaderBusy, busy),
-        IsDivisible = sum.IsDivisible || report.IsDivisible,
+        Counts = report.Bytes >= sum.Bytes ? (report.Keys, report.Elements) : sum.Counts,
+        Use = report.Work > sum.LeaderWork ? report.Use : sum.Use,
     };
 }

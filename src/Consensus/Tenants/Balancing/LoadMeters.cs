@@ -75,14 +75,16 @@ internal sealed class LoadMeters
 
         double[] floors = [limits.QuietWork, limits.SmallBytes];
         var (weights, groupsOfNode) = (weighted.Sum(g => g.Weight), (double)weighted.Sum(g => g.Replicas.Count) / nodes.Count);
+        // An operator gives a group more weight so that its nodes get more.
+        var nodeWeights = nodes.Keys.ToDictionary(node => node, node => weighted.Where(g => g.Replicas.Contains(node)).Average(g => g.Weight));
         for (var kind = 0; kind < floors.Length; kind++)
         {
             var total = weighted.Sum(g => _uses[g.Number][kind].Meter.Load);
             foreach (var group in weighted)
                 _uses[group.Number][kind].Meter.Fair = Math.Max(floors[kind], total * group.Weight / weights);
-            var mean = nodes.Values.Average(pair => pair[kind].Load);
-            foreach (var pair in nodes.Values)
-                pair[kind].Fair = Math.Max(floors[kind] * groupsOfNode, mean);
+            var perWeight = nodes.Values.Sum(pair => pair[kind].Load) / nodeWeights.Values.Sum();
+            foreach (var (node, pair) in nodes)
+                pair[kind].Fair = Math.Max(floors[kind] * groupsOfNode, perWeight * nodeWeights[node]);
         }
 
         NodeCount = nodes.Count;

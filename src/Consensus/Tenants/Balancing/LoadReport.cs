@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using RaftKv.Consensus.Groups;
 
 namespace RaftKv.Consensus.Tenants.Balancing;
 
@@ -28,14 +29,17 @@ internal sealed record LoadReport(ulong Node, bool IsManual, int Shards, long Me
 }
 
 /// <param name="Busy">Part of the time in which the replica's shard did not wait for work, 0 to 1.</param>
+/// <param name="ShardWork">Work per second of all groups on that shard, also for backups, restores and moves.</param>
 /// <param name="Partitions">The partitions that had work, and at a leader those of a notable size.</param>
-internal sealed record ReplicaReport(uint Group, bool IsLeader, double Busy, IReadOnlyList<PartitionReport> Partitions);
+internal sealed record ReplicaReport(uint Group, bool IsLeader, double Busy, long ShardWork, IReadOnlyList<PartitionReport> Partitions);
 
 /// <param name="Work">Per second: the bytes that requests have read and written, and 4,096 for each request.</param>
-/// <param name="IsDivisible">True if a split would divide the work.</param>
 /// <param name="Bytes">Bytes of keys and values; 0 at a follower.</param>
 /// <param name="IndexBytes">Memory of the keys; 0 at a follower.</param>
-internal sealed record PartitionReport(uint Number, long Work = 0, bool IsDivisible = false, long Bytes = 0, long IndexBytes = 0);
+/// <param name="Keys">Number of keys; 0 at a follower.</param>
+/// <param name="Elements">Number of the records of large collections; 0 at a follower.</param>
+internal sealed record PartitionReport(
+    uint Number, long Work = 0, KeyUse Use = KeyUse.Unknown, long Bytes = 0, long IndexBytes = 0, long Keys = 0, long Elements = 0);
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, RespectNullableAnnotations = true,
     DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault)]

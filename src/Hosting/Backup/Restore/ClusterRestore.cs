@@ -78,8 +78,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         var size = RestoreSize.Announced(backup.Header, backup.Tenants, [.. plan.Select(p => p.Source)]);
         var reporter = new RestoreReporter(options.Progress, size, _clock);
         var planned = plan.Select(p => TenantOrigins.WithOrigin(p.Target, backup.Header.Cluster, options)).ToList();
-        var restore = await RepeatAsync(() => BeginAsync(planned, backup.Header, options, reporter, cancellationToken), reporter, cancellationToken)
-            .ConfigureAwait(false);
+        var restore = await BeginAfterMovesAsync(planned, backup.Header, options, reporter, cancellationToken).ConfigureAwait(false);
         var renewal = new RestoreRenewal(_parts.Records, restore, reporter, _clock, cancellationToken);
         await using var renewing = renewal.ConfigureAwait(false);
         using var buffers = new ImportBuffers(Memory);
@@ -345,6 +344,27 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         foreach (var load in loads)
             sum.Add(load.Digest);
         return sum;
+    }
+
+    /// <summary>Begins the restore. The cluster moves partitions by itself, so the wait for a move lasts as long as that makes progress.</summary>
+    private async Task<BegunRestore> BeginAfterMovesAsync(
+        List<RestoredTenant> planned, BackupHeader backup, RestoreOptions options, RestoreReporter reporter, CancellationToken cancellationToken)
+    {
+        var names = planned.Select(tenant => tenant.Tenant).ToHashSet();
+        for (var progress = 0L; ;)
+        {
+            try
+            {
+                return await RepeatAsync(() => BeginAsync(planned, backup, options, reporter, cancellationToken), reporter, cancellationToken)
+                    .ConfigureAwait(false);
+            }
+            catch (UnavailableException e) when (e.Cause == UnavailableCause.Maintenance)
+            {
+                var before = progress;
+                if ((progress = await _parts.Replacements.MeasureMovesAsync(names, cancellationToken).ConfigureAwait(false)) == before)
+                    throw;
+            }
+        }
     }
 
     /// <summary>Repeats a step on the catalogue while the meta group has no leader.</summary>

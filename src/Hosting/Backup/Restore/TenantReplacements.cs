@@ -58,6 +58,12 @@ internal sealed class TenantReplacements(
         }
     }
 
+    /// <summary>Returns a number that changes while moves of some tenants make progress, as far as this node knows.</summary>
+    public async Task<long> MeasureMovesAsync(IReadOnlySet<string> tenants, CancellationToken cancellationToken) =>
+        await catalogue.ScanAsync(PartitionMoveRecord.Prefix, PartitionMoveRecord.Read, ReadConsistency.Stale, cancellationToken)
+            .Where(entry => tenants.Contains(TenantDatabase.TenantOf(entry.Record.Tenant)))
+            .Select(entry => entry.Record.Progress).SumAsync(cancellationToken).ConfigureAwait(false);
+
     /// <summary>
     /// Checks that the replaced tenants have the matched partitions, and that their groups serve them. That stays true while the catalogue has
     /// the record of the restore.

@@ -13,7 +13,7 @@ namespace RaftKv.Hosting.Cluster.Balancing;
 /// Records the moves and splits that the <see cref="Balancer"/> decides, with their reasons. Runs on the leader of the meta group, where the
 /// <see cref="PartitionKeeper"/> carries them out like an operator's.
 /// </summary>
-/// <remarks>Invariant: nothing begins while a partition or a replica moves, or a node with a replica is away (<c>BalanceKeeperTests</c>).</remarks>
+/// <remarks>Invariant: nothing begins during a move or a restore, or while a node with a replica is away (<c>BalanceKeeperTests</c>).</remarks>
 internal sealed partial class BalanceKeeper(TenantParts tenants, LoadReports reports, NodeRuntime runtime, BalanceLimits limits, ILogger logger)
     : IKeeper
 {
@@ -23,6 +23,9 @@ internal sealed partial class BalanceKeeper(TenantParts tenants, LoadReports rep
     // Time of the next step while one move follows another.
     private long _stepAt = long.MaxValue;
     private int _missedSamples;
+
+    // The oldest move that is under way, and the time of its last progress.
+    private (uint Partition, long Sent, long At) _progress;
 
     private Catalogue Catalogue => tenants.Catalogue;
 
@@ -40,20 +43,20 @@ internal sealed partial class BalanceKeeper(TenantParts tenants, LoadReports rep
         var (record, update) = (stored?.Record ?? BalanceRecord.Empty, new CatalogueUpdate().Require(BalanceRecord.Key, stored?.Revision ?? 0));
         switch (await DecideAsync(record, isSampleDue, round.Now, cancellationToken).ConfigureAwait(false))
         {
-            case PlannedMove { Move: var move, Text: var text }:
+            case PlannedMove { Move: var move } planned:
                 _stepAt = round.Now + ToNanoseconds(limits.Pace);
-                update.Put(BalanceRecord.Key, record.With(new(Now, move.Tenant, text, move.Partition)).Write());
+                update.Put(BalanceRecord.Key, record.With(new(Now, move.Tenant, planned.Text, move.Partition)).Write());
                 if (await tenants.Moves.TryPlaceAsync(move, update, cancellationToken).ConfigureAwait(false))
-                    LogAction(logger, text);
+                    OnBegun(planned);
                 break;
             case PlannedSplit split:
                 update.Put(BalanceRecord.Key, record.With(new(Now, split.Tenant, split.Text)).Write());
                 if (await tenants.Splits.TryRequestAsync(split, update, cancellationToken).ConfigureAwait(false))
-                    LogAction(logger, split.Text);
+                    OnBegun(split);
                 break;
             case var step:
                 var wait = step is BalanceWait found ? new RecordedWait(found.Text, found.NeedsAttention, found.Command) : null;
-                if (wait?.Text == record.Wait?.Text)
+                if ((wait?.Text, wait?.NeedsAttention) == (record.Wait?.Text, record.Wait?.NeedsAttention))
                     break;
                 update.Put(BalanceRecord.Key, (record with { Wait = wait }).Write());
                 if (await Catalogue.TryWriteAsync(update, cancellationToken).ConfigureAwait(false) != 0 && wait is not null)
@@ -70,46 +73,82 @@ internal sealed partial class BalanceKeeper(TenantParts tenants, LoadReports rep
     [LoggerMessage(EventId = 941, Message = "automatic moves and splits wait: {reason}")]
     private static partial void LogWait(ILogger logger, LogLevel level, string reason);
 
+    private void OnBegun(BalanceStep step)
+    {
+        _balancer.OnBegun(step, runtime.Groups);
+        LogAction(logger, step.Text);
+    }
+
     private async Task<BalanceStep?> DecideAsync(BalanceRecord record, bool isSampleDue, long now, CancellationToken cancellationToken)
     {
-        var (map, members) = (runtime.Groups, runtime.Members);
-        var groups = map.Groups.Where(group => !group.IsGivenUp(members)).ToList();
+        var map = runtime.Groups;
+        var groups = map.Groups.Where(group => !group.IsGivenUp(runtime.Members)).ToList();
         var holders = groups.SelectMany(group => group.Replicas).Distinct().Order().ToList();
         var found = holders.Select(reports.Find).OfType<LoadReport>().ToList();
-        _missedSamples = found.Count == holders.Count ? 0 : _missedSamples + 1;
+        var gap = FindGap(groups, holders, found);
+        _missedSamples = gap is null ? 0 : _missedSamples + (isSampleDue ? 1 : 0);
         var moves = (await tenants.Moves.ReadMovesLocallyAsync(cancellationToken).ConfigureAwait(false)).FindAll(move => !move.IsDone);
-        var obstacle = FindObstacle(groups, holders);
+        // A new leader has all reports after two intervals.
+        var obstacle = await FindObstacleAsync(groups, holders, cancellationToken).ConfigureAwait(false) ?? (_missedSamples > 2 ? gap : null);
         // The halves of a split have no measurements yet.
-        if (obstacle is not null || _missedSamples > 0 || moves.Exists(move => move.Halves.Count > 0))
+        if (obstacle is not null || moves.Exists(move => move.Halves.Count > 0))
             _balancer.Forget();
-        else if (isSampleDue)
+        else if (isSampleDue && gap is null)
             _balancer.Add(found, map);
-        if (obstacle is not null || !_balancer.IsReady)
-            return obstacle;
+        if (obstacle is not null)
+            return new BalanceWait(obstacle);
         if (moves is [var first, ..])
-        {
-            _stepAt = now + ToNanoseconds(limits.Pace);
-            return new BalanceWait($"a partition of tenant {first.Tenant} is still moving");
-        }
+            return AwaitMove(first, now);
+        _progress = default;
+        return gap is null && _balancer.IsReady ? await PlanAsync(map, record, cancellationToken).ConfigureAwait(false) : null;
+    }
 
+    private async Task<BalanceStep?> PlanAsync(GroupMap map, BalanceRecord record, CancellationToken cancellationToken)
+    {
         var all = await Catalogue.ScanAsync(CatalogueKeys.TenantPrefix, TenantRecord.Read, ReadConsistency.Stale, cancellationToken)
             .Select(entry => (entry.Name, entry.Record)).ToListAsync(cancellationToken).ConfigureAwait(false);
-        return _balancer.Next(map, all, record.FindResting(Now, limits.Rest));
+        var (resting, guarded) = (record.FindResting(Now, limits.Rest), new HashSet<uint>());
+        while (true)
+        {
+            // A rollback can bring back a guard from before the tenant allowed splits.
+            var step = _balancer.Next(map, all, resting, guarded);
+            if (step is not PlannedSplit split || !await tenants.Splits.HasSeparableGuardAsync(split.Tenant, cancellationToken).ConfigureAwait(false))
+                return step;
+            guarded.Add(split.Record.Id);
+        }
+    }
+
+    private BalanceWait AwaitMove(PartitionMoveRecord move, long now)
+    {
+        _balancer.OnMoving();
+        _stepAt = now + ToNanoseconds(limits.Pace);
+        if ((move.Partition, move.Progress) != (_progress.Partition, _progress.Sent))
+            _progress = (move.Partition, move.Progress, now);
+        var subject = $"the {(move.Halves.Count > 0 ? "split" : "move")} of a partition of tenant {move.Tenant}";
+        return now - _progress.At < ToNanoseconds(limits.Rest)
+            ? new($"{subject} has not ended")
+            : new($"{subject} makes no progress: its new nodes lack room, or its clients write too fast", NeedsAttention: true, "raftkv group moves");
     }
 
     /// <summary>Returns the reason why measurements would mislead now, or why no move should add to the cluster's work.</summary>
-    private BalanceWait? FindObstacle(List<DataGroup> groups, List<ulong> holders)
+    private async Task<string?> FindObstacleAsync(List<DataGroup> groups, List<ulong> holders, CancellationToken cancellationToken)
     {
         var members = runtime.Members;
         if (members.Members.FirstOrDefault(member => reports.Find(member.Number) is { IsManual: true }) is { } manual)
-            return new($"node {manual.Name} runs with --manual-placement (ManualPlacement)");
+            return $"node {manual.Name} runs with --manual-placement (ManualPlacement)";
         if (holders.Find(node => !runtime.IsConnected(node)) is not 0 and var away)
-            return new($"node {members.NameOf(away)} is not connected");
+            return $"node {members.NameOf(away)} is not connected";
         if (groups.Exists(group => group.Former.Count > 0))
-            return new("replicas are moving to other nodes");
-        // A new leader has all reports after two intervals.
-        return _missedSamples > 2 && holders.Find(node => reports.Find(node) is null) is not 0 and var silent
-            ? new($"node {members.NameOf(silent)} does not report its load")
-            : null;
+            return "replicas are moving to other nodes";
+        return await Catalogue.HasLocalRecordAsync(RestoreRecord.Prefix, cancellationToken).ConfigureAwait(false) ? "a restore is running" : null;
+    }
+
+    /// <summary>Describes what the reports lack; null if they are complete.</summary>
+    private string? FindGap(List<DataGroup> groups, List<ulong> holders, List<LoadReport> found)
+    {
+        if (holders.Except(found.Select(report => report.Node)).FirstOrDefault() is not 0 and var silent)
+            return $"node {runtime.Members.NameOf(silent)} does not report its load";
+        var led = found.SelectMany(report => report.Replicas).Where(replica => replica.IsLeader).Select(replica => replica.Group).ToHashSet();
+        return groups.Find(group => !led.Contains(group.Number)) is { } idle ? $"group {idle.Number} has no working leader" : null;
     }
 }

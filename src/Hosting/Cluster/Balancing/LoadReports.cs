@@ -15,7 +15,10 @@ internal sealed class LoadReports : IKeeper
     private readonly ConcurrentDictionary<ulong, (LoadReport Report, long At)> _received = [];
     private readonly NodeRuntime _runtime;
     private readonly RaftKvOptions _options;
+
+    // For each shard, at the last measurement. Used by that shard's thread.
     private readonly long[] _idleTimes;
+    private readonly Dictionary<GroupView, long>[] _works;
     private readonly long _interval;
     private long _measuredAt;
 
@@ -23,6 +26,7 @@ internal sealed class LoadReports : IKeeper
     {
         (_runtime, _options, _measuredAt) = (runtime, options, runtime.Now);
         _idleTimes = new long[runtime.Shards.Count];
+        _works = [.. runtime.Shards.Select(_ => new Dictionary<GroupView, long>())];
         _interval = options.Balancing.Interval.Ticks * TimeSpan.NanosecondsPerTick;
         runtime.Messages.ReportReceived = OnReport;
     }
@@ -77,28 +81,38 @@ internal sealed class LoadReports : IKeeper
         var idle = shard.Context.Watch.IdleTime;
         var busy = Math.Clamp(1 - ((double)(idle - _idleTimes[shard.Number]) / passed), 0, 1);
         _idleTimes[shard.Number] = idle;
+        var (before, works) = (_works[shard.Number], shard.Context.Replicas.ToDictionary(replica => replica.View, replica => replica.View.Work));
+        var work = (long)(works.Sum(view => view.Value - before.GetValueOrDefault(view.Key)) * 1e9 / passed);
+        _works[shard.Number] = works;
+        // A halted replica would look idle and empty.
         return
         [
-            .. shard.Context.Replicas.Where(replica => replica.Group != NodeConfiguration.MetaGroup)
-                .Select(replica => new ReplicaReport(replica.Group, replica.View.Leader == Self, busy, Measure(replica.View, passed))),
+            .. works.Keys.Where(view => view.Group != NodeConfiguration.MetaGroup && view.HaltedAt == 0)
+                .Select(view => new ReplicaReport(view.Group, view.Leader == Self, busy, work, Measure(view, passed))),
         ];
     }
 
     private List<PartitionReport> Measure(GroupView view, long passed)
     {
         var reports = view.PartitionWork.Take().ToDictionary(
-            taken => taken.Key, taken => new PartitionReport(taken.Key, (long)(taken.Value.Work * 1e9 / passed), taken.Value.IsDivisible));
-        if (view.Leader != Self || view.HaltedAt != 0)
+            taken => taken.Key, taken => new PartitionReport(taken.Key, (long)(taken.Value.Work * 1e9 / passed), taken.Value.Use));
+        if (view.Leader != Self)
             return [.. reports.Values];
         var state = view.Machine.State;
         foreach (var number in state.Partitions)
         {
             var (keys, elements) = (new Space(number, Keyspace.User), new Space(number, Keyspace.Elements));
-            // Smaller partitions would only lengthen the report.
-            if (state.DataBytes(keys) + state.DataBytes(elements) is var bytes && bytes < _options.Balancing.SmallBytes / 4096)
+            var bytes = state.DataBytes(keys) + state.DataBytes(elements);
+            // Small and idle partitions would only lengthen the report.
+            if (bytes < _options.Balancing.SmallBytes / 4096 && !reports.ContainsKey(number))
                 continue;
-            var report = reports.GetValueOrDefault(number) ?? new(number);
-            reports[number] = report with { Bytes = bytes, IndexBytes = state.IndexBytesOf(keys) + state.IndexBytesOf(elements) };
+            reports[number] = (reports.GetValueOrDefault(number) ?? new(number)) with
+            {
+                Bytes = bytes,
+                IndexBytes = state.IndexBytesOf(keys) + state.IndexBytesOf(elements),
+                Keys = state.Count(keys),
+                Elements = state.Count(elements),
+            };
         }
 
         return [.. reports.Values];

@@ -64,12 +64,14 @@ internal static class TenantCommand
         {
             var (at, path, request) = (parsed.GetValue(endpoint)!, PathOf(parsed, name), settings.Read(parsed));
             // The node refuses to divide the default tenant, so there is nothing to confirm.
-            if (request.Partitions > 1 && parsed.GetValue(name) != TenantRecord.Default && Confirmation.IsNeeded(parsed, yes)
+            if ((request.Partitions > 1 || request.MaxPartitions > 1) && parsed.GetValue(name) != TenantRecord.Default
+                && Confirmation.IsNeeded(parsed, yes)
                 && NodeClient.Read<TenantDescription>(at, await NodeClient.SendAsync(at, HttpMethod.Get, path, null, cancellation))
                     is { Settings.Partitions: 1 } tenant)
             {
                 Confirmation.Require(parsed, yes,
-                    $"The tenant {tenant.Name} can never have one partition again. The keys of a custom command, a key and its lease, and "
+                    $"{(request.Partitions > 1 ? "The" : "After the first split, the")} tenant {tenant.Name} can never have one partition again. "
+                    + "The keys of a custom command, a key and its lease, and "
                     + "the keys of RENAME or COPY inside MULTI then need the same {tag}; other such calls can fail.",
                     tenant.Name);
             }
