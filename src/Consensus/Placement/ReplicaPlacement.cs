@@ -9,7 +9,11 @@ namespace RaftKv.Consensus.Placement;
 /// <param name="IsDraining">True if the node should have no votes.</param>
 /// <param name="IsConnected">True if this node is connected to it.</param>
 /// <param name="IsLost">True if it was disconnected for so long that its replicas are replaced.</param>
-public readonly record struct PlacementNode(ulong Number, bool IsDraining, bool IsConnected, bool IsLost = false);
+public readonly record struct PlacementNode(ulong Number, bool IsDraining, bool IsConnected, bool IsLost = false)
+{
+    /// <summary>True if the node is a voter of the meta group.</summary>
+    public bool VotesInMeta { get; init; }
+}
 
 /// <summary>
 /// Computes the next configuration change of a group. In the meta group every member has a replica, and as many as
@@ -33,6 +37,15 @@ public static class ReplicaPlacement
     /// it. A group with an even number of voters survives no more failures than one with a voter less.
     /// </summary>
     public static int VoterCount(int nodes, int factor) => nodes >= factor ? factor : (nodes - 1) | 1;
+
+    /// <summary>True if more of the next voters are connected members than of the current ones, or if fewer of them share a zone.</summary>
+    public static bool IsSafer(IReadOnlyList<ulong> next, IReadOnlyList<ulong> current, IReadOnlyList<PlacementNode> nodes, ZoneLayout zones)
+    {
+        int CountRunning(IReadOnlyList<ulong> voters) => nodes.Count(n => n.IsConnected && voters.Contains(n.Number));
+
+        // The lowest bit of a penalty is for the leaders' zone, which adds no safety.
+        return CountRunning(next) > CountRunning(current) || zones.PenaltyOf(next) / 2 < zones.PenaltyOf(current) / 2;
+    }
 
     /// <summary>Returns the next change of the meta group; empty if there is none.</summary>
     /// <param name="current">Current configuration.</param>

@@ -50,12 +50,25 @@ public static class ReplicaPlanner
     public static IReadOnlyList<ulong> ChooseNodes(GroupMap map, IReadOnlyList<PlacementNode> nodes) =>
         new Plan(map, nodes).Choose(map.HighestNumber + 1);
 
+    /// <summary>
+    /// Returns the groups that the moves under way, or later ones, will make safer (<see cref="ReplicaPlacement.IsSafer"/>). A move counts only
+    /// if the connected nodes can complete it.
+    /// </summary>
+    /// <param name="map">Current assignment, with the replication factor.</param>
+    /// <param name="nodes">Members of the cluster.</param>
+    public static IReadOnlyList<uint> FindGroupsBecomingSafer(GroupMap map, IReadOnlyList<PlacementNode> nodes) =>
+    [
+        .. new Plan(map, nodes).ListTargets()
+            .Where(g => ReplicaPlacement.IsSafer(g.Target, g.Voters, nodes, map.Layout)).Select(g => g.Number),
+    ];
+
     private sealed class Plan
     {
         private readonly GroupMap _map;
         private readonly HashSet<ulong> _members;
         private readonly HashSet<ulong> _eligible;
         private readonly HashSet<ulong> _connected;
+        private readonly HashSet<ulong> _metaVoters;
         private readonly List<DataGroup> _movable;
         private readonly Dictionary<ulong, int> _groupCounts;
         private readonly int _replicaCount;
@@ -68,6 +81,7 @@ public static class ReplicaPlanner
             _members = [.. nodes.Select(n => n.Number)];
             _eligible = [.. nodes.Where(n => n is { IsDraining: false, IsLost: false }).Select(n => n.Number)];
             _connected = [.. nodes.Where(n => n.IsConnected).Select(n => n.Number).Where(_eligible.Contains)];
+            _metaVoters = [.. nodes.Where(n => n.VotesInMeta).Select(n => n.Number)];
             _groupCounts = _members.Concat(map.Groups.SelectMany(g => g.Replicas)).Distinct()
                 .ToDictionary(n => n, n => map.Groups.Count(g => g.Replicas.Contains(n)));
             _replicaCount = ReplicaPlacement.VoterCount(nodes.Count(n => !n.IsDraining), map.ReplicationFactor);
@@ -87,11 +101,21 @@ public static class ReplicaPlanner
         /// <summary>Groups with fewer replicas stay together on one node.</summary>
         private int FewestSpread => Math.Min(_map.ReplicationFactor, ReplicaPlacement.SmallestFactor);
 
-        /// <summary>True if the groups still have one replica, because the third node has not connected.</summary>
-        private bool AwaitsThirdNode => _replicaCount > 1 && _connected.Count is 1 or 2 && _map.Groups.All(g => g.Replicas.Count == 1);
+        /// <summary>True if groups have one replica for lack of a third node. A new group joins them, and so depends on no further node.</summary>
+        private bool AwaitsThirdNode => FewestSpread > 1 && _connected.Count is 1 or 2
+            && (_replicaCount == 1 || _movable.Exists(g => g.Replicas.Count == 1));
 
-        public IReadOnlyList<ulong> Choose(uint group) => AwaitsThirdNode ? [Rank(_connected, group).Last()]
+        public IReadOnlyList<ulong> Choose(uint group) => AwaitsThirdNode ? [Rank(_connected, group).OrderBy(CountSingleReplicas).Last()]
             : [.. Zones.Choose(_replicaCount, Rank(_connected, group), Rank(_eligible, group)).Order()];
+
+        /// <summary>Lists the groups that can change, each with its voters and the replicas that repairs and spreading give it next.</summary>
+        public IEnumerable<(uint Number, IReadOnlyList<ulong> Voters, IReadOnlyList<ulong> Target)> ListTargets() =>
+            from held in _movable
+            let voters = held.Former.Count > 0 ? held.Former : held.Replicas
+            let repaired = Repaired(held)
+            let target = (CanImprove ? FindBetterZones(held with { Replicas = repaired }) : null) ?? repaired
+            where target.Except(voters).All(_connected.Contains)
+            select (held.Number, voters, (IReadOnlyList<ulong>)target);
 
         public void Repair()
         {
@@ -114,15 +138,8 @@ public static class ReplicaPlanner
                 return;
             foreach (var group in _movable)
             {
-                var penalty = Zones.PenaltyOf(group.Replicas);
-                if (penalty == 0 || group.Former.Count > 0 || !CanMove(group))
-                    continue;
-                var exchanges = Rank(_connected, group.Number).SelectMany(target => group.Replicas
-                    .Where(source => CanExchange(group, source, target))
-                    .OrderByDescending(source => _groupCounts[source])
-                    .Select(source => Exchange(group, source, target)));
-                if (exchanges.MinBy(Zones.PenaltyOf) is { } best && Zones.PenaltyOf(best) < penalty)
-                    Move(group, best);
+                if (group.Former.Count == 0 && CanMove(group) && FindBetterZones(group) is { } replicas)
+                    Move(group, replicas);
             }
         }
 
@@ -186,14 +203,31 @@ public static class ReplicaPlanner
             Move(best.Taken, Exchange(best.Taken, least.Key, most.Key));
         }
 
+        /// <summary>Returns the replicas after the exchange that improves the zones most; null if none does.</summary>
+        private List<ulong>? FindBetterZones(DataGroup group)
+        {
+            var penalty = Zones.PenaltyOf(group.Replicas);
+            if (penalty == 0)
+                return null;
+            var exchanges = Rank(_connected, group.Number).SelectMany(target => group.Replicas
+                .Where(source => CanExchange(group, source, target))
+                .OrderByDescending(source => _groupCounts[source])
+                .Select(source => Exchange(group, source, target)));
+            return exchanges.MinBy(Zones.PenaltyOf) is { } best && Zones.PenaltyOf(best) < penalty ? best : null;
+        }
+
+        private int CountSingleReplicas(ulong node) => _map.Groups.Count(g => g.Replicas is [var only] && only == node);
+
         private List<ulong> Repaired(DataGroup group)
         {
             // A lack of nodes does not reduce the number of replicas. A lower replication factor does.
             var replicas = Repaired(group, Math.Max(_replicaCount, Math.Min(group.Replicas.Count, _map.ReplicationFactor)));
-            // Two voters stop at the loss of either. So the group stays on one node, the oldest of its own, until it can have three.
+            // Two voters stop at the loss of either. So the group stays on one of its nodes until it can have three. The cluster depends on the
+            // voter of the meta group anyway.
             if (replicas.Count != 2 || (group.Replicas.Count > 1 && _replicaCount > 1))
                 return replicas;
-            return replicas.Where(_connected.Contains).OrderByDescending(group.Replicas.Contains).Take(1).ToList() is [_] one ? one : replicas;
+            var ranked = replicas.Where(_connected.Contains).OrderByDescending(group.Replicas.Contains).ThenByDescending(_metaVoters.Contains);
+            return ranked.Take(1).ToList() is [_] one ? one : replicas;
         }
 
         private List<ulong> Repaired(DataGroup group, int count)

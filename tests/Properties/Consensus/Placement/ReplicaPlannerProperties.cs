@@ -170,6 +170,34 @@ public class ReplicaPlannerProperties
     }
 
     [Fact]
+    public void Two_voters_become_the_one_that_votes_in_the_meta_group()
+    {
+        var map = new GroupMap(1, 2, 3, [DataGroup.New(1, 1, [1, 2]), DataGroup.New(2, 1, [1, 2])]);
+        PlacementNode[] nodes = [.. Nodes(1), new PlacementNode(2, false, true) { VotesInMeta = true }];
+        Assert.All(ReplicaPlanner.Next(map, nodes).Groups, g => Assert.Equal([2UL], g.Replicas));
+    }
+
+    [Fact]
+    public void A_new_group_joins_the_single_replicas_until_a_third_node_is_connected()
+    {
+        var map = GroupMap.CreateFirst(8, 1).WithReplicationFactor(3);
+        Assert.Equal([1UL], ReplicaPlanner.ChooseNodes(map, Nodes(2)));
+        Assert.Equal([2UL], ReplicaPlanner.ChooseNodes(map.WithReplicationFactor(1), Nodes(2)));
+        var partlyGrown = Arrived(ReplicaPlanner.Next(map, Nodes(3)));
+        Assert.Equal([1UL], ReplicaPlanner.ChooseNodes(partlyGrown, [.. Nodes(2), new PlacementNode(3, false, false)]));
+    }
+
+    /// <summary>A joining node waits for these groups, and would never be ready.</summary>
+    [SeededProperty(1_000)]
+    public Property No_group_is_becoming_safer_when_the_plans_have_ended() => Prop.ForAll(Cases, c =>
+    {
+        var map = c.Start;
+        while (ReplicaPlanner.Next(map, c.Nodes) is var next && next != map)
+            map = Arrived(next);
+        return ReplicaPlanner.FindGroupsBecomingSafer(map, c.Nodes) is [];
+    });
+
+    [Fact]
     public void Groups_without_a_majority_keep_their_plans_and_delay_no_repair()
     {
         var stalled = Enumerable.Range(1, ReplicaPlanner.MaxMovingGroups).Select(g => DataGroup.New((uint)g, 1, [1, 4, 5]).MoveTo([1, 2, 5]));
