@@ -12,6 +12,9 @@ internal static class CatalogueKeys
 
     public static readonly byte[] Members = "members"u8.ToArray();
 
+    /// <summary>Key of the times for which members have been unreachable.</summary>
+    public static readonly byte[] Absences = "absences"u8.ToArray();
+
     /// <summary>Key of the feature level. It exists only after an upgrade.</summary>
     public static readonly byte[] Level = "feature-level"u8.ToArray();
 

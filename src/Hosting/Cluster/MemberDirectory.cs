@@ -164,6 +164,13 @@ public sealed class MemberDirectory
             + "let another node join first. Nothing was changed.";
     }
 
+    /// <summary>Removes a member that has been absent for long, unless it holds something or has returned.</summary>
+    internal async Task RemoveAbsentAsync(Absence absence, CancellationToken cancellationToken)
+    {
+        if (await _removal.TryRemoveAbsentAsync(absence, cancellationToken).ConfigureAwait(false) is { } name)
+            _audit.Begin("cluster", "", "removeNode", $"{name}: unreachable for {absence.Ms / 3_600_000} h").End("done");
+    }
+
     /// <summary>Returns the members as the planner of replicas needs them.</summary>
     internal async Task<IReadOnlyList<PlacementNode>> PlacementAsync(CancellationToken cancellationToken)
     {

@@ -28,6 +28,13 @@ internal sealed class MemberRecords(Catalogue catalogue, NodeLink link)
         (await catalogue.ReadAsync(CatalogueKeys.Members, MembersRecord.Read, ReadConsistency.Stale, cancellationToken).ConfigureAwait(false))
             ?.Record;
 
+    public async Task<AbsencesRecord> ReadAbsencesAsync(CancellationToken cancellationToken) =>
+        (await catalogue.ReadAsync(CatalogueKeys.Absences, AbsencesRecord.Read, cancellationToken).ConfigureAwait(false))?.Record
+            ?? AbsencesRecord.None;
+
+    public Task WriteAbsencesAsync(AbsencesRecord absences, CancellationToken cancellationToken) =>
+        catalogue.PutAsync(CatalogueKeys.Absences, absences.Write(), WriteCondition.None, cancellationToken);
+
     public Task<MembersRecord> SetAddressAsync(ulong member, string address, CancellationToken cancellationToken) => ChangeAsync(
         now => now with { Members = [.. now.Members.Select(m => m.Number == member ? m with { Address = address } : m)] }, cancellationToken);
 

@@ -74,6 +74,24 @@ internal sealed partial class MemberRemoval(MemberRecords records, NodeLink link
         }
     }
 
+    /// <summary>Removes a disconnected member without votes and replicas, even of given-up groups. Returns its name; otherwise null.</summary>
+    public async Task<string?> TryRemoveAbsentAsync(Absence absence, CancellationToken cancellationToken)
+    {
+        MemberRecord? removed = null;
+        await records.ChangeAsync(
+            (record, map) =>
+            {
+                removed = record.Members.FirstOrDefault(m => m.Number == absence.Number && !Runtime.IsConnected(m.Number)
+                    && !map.Groups.Any(g => g.IsOn(m.Number)) && FindWait(m.Number, record, map) is null);
+                return Task.FromResult(
+                    removed is null ? record : record.Without(removed with { EmptiedIncarnation = absence.Incarnation, WasAbsent = true }));
+            },
+            cancellationToken).ConfigureAwait(false);
+        if (removed is not null)
+            AbsentRemoved(context.Logger, removed.Name, absence.Ms / 3_600_000);
+        return removed?.Name;
+    }
+
     /// <inheritdoc cref="MemberDirectory.GiveUpAsync"/>
     public Task GiveUpAsync(string name, CancellationToken cancellationToken)
     {
@@ -122,6 +140,10 @@ internal sealed partial class MemberRemoval(MemberRecords records, NodeLink link
 
     [LoggerMessage(566, LogLevel.Information, "the removal of node {node} waits: {reason}")]
     private static partial void RemovalWaits(ILogger logger, string node, string reason);
+
+    [LoggerMessage(900, LogLevel.Warning,
+        "node {node} was removed, because it has been unreachable for {hours} h and holds no replica; if it returns, it joins again")]
+    private static partial void AbsentRemoved(ILogger logger, string node, long hours);
 
     /// <summary>Returns null if the member has no votes. The catalogue names the holders of a group until they have dropped it.</summary>
     private string? FindWait(ulong member, MembersRecord record, GroupMap map) =>

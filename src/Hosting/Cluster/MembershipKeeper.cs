@@ -195,14 +195,15 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
     }
 
     /// <summary>
-    /// Stops the node, which is no longer a member. A node that searches its cluster gives up its directory if the record names it as
-    /// emptied, so that its next start joins again. Any other directory stays, because it can hold the last copy of a group.
+    /// Stops the node, which is no longer a member. A node that searches its cluster, or was removed for its absence, gives up its directory if
+    /// the record names it as emptied, so that its next start joins again. Any other directory stays, because it can hold the last copy of a group.
     /// </summary>
     private void Leave(MembersRecord record)
     {
         if (_runtime.Failure.IsCompleted)
             return;
-        if (!options.SearchesCluster || !record.Left.Any(m => m.Number == _self && m.EmptiedIncarnation == node.Own.Current.Incarnation))
+        var emptied = record.Left.FirstOrDefault(m => m.Number == _self && m.EmptiedIncarnation == node.Own.Current.Incarnation);
+        if (emptied is null || !(options.SearchesCluster || emptied.WasAbsent))
         {
             try
             {
@@ -218,7 +219,7 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
         }
 
         node.Directory.Retire(NodeStarter.RandomNumber(), record.ToMembership());
-        _awaitsStop = _hasSeenLeader;
+        _awaitsStop = _hasSeenLeader && !emptied.WasAbsent;
         _runtime.Shutdown.Leave($"{(_awaitsStop ? "it waits to be stopped, and " : "")}its next start joins as a new member");
     }
 }

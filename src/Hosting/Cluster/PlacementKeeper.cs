@@ -35,6 +35,12 @@ internal sealed class PlacementKeeper(
     /// <summary>False if the keeper only carries out the catalogue's plan. A simulation's faults make plans that the planner would undo.</summary>
     public bool ShouldPlan { get; init; } = true;
 
+    /// <summary>Returns the next changes of the meta group. A lost node gives its vote to another one, if there is one.</summary>
+    public static IReadOnlyList<(ConfigurationStep Step, ulong Node)> NextChangeOfMeta(
+        Configuration current, IReadOnlyList<PlacementNode> nodes, Membership members, GroupMap map) => ReplicaPlacement.NextChange(
+        NodeConfiguration.MetaGroup, current, [.. nodes.Select(n => n with { IsDraining = n.IsDraining || n.IsLost })], MetaVoters,
+        members.HighestNumber, map);
+
     // Without contact to the meta group, the node's list of members can be out of date.
     public bool IsDue(KeeperRound round) => _runtime.Meta.IsLeaderReachable && DescribeMembers() is { } nodes
         && (HasToPlan(nodes) || NextChanges(nodes).Any() || FindCompletedMoves().Any());
@@ -120,9 +126,7 @@ internal sealed class PlacementKeeper(
             && ReferenceEquals(map, resting.Map)
             && nodes.SequenceEqual(resting.Nodes))
             return [];
-        // A lost node gives its vote to another one, if there is one.
-        var voters = nodes.Select(n => n with { IsDraining = n.IsDraining || n.IsLost }).ToList();
-        var steps = ReplicaPlacement.NextChange(NodeConfiguration.MetaGroup, current, voters, MetaVoters, members.HighestNumber, map);
+        var steps = NextChangeOfMeta(current, nodes, members, map);
         _restingMeta = steps.Count == 0 ? (current, members, map, nodes) : null;
         return steps;
     }
@@ -168,11 +172,13 @@ internal sealed class PlacementKeeper(
         var members = _runtime.Members;
         var voters = _runtime.Meta.Configuration.Voters;
         var isMajority = 2 * voters.Count(voter => _runtime.IsConnected(ReplicaId.NodeOf(voter))) > voters.Count;
-        bool IsLost(ulong number) => isMajority && absences.AbsenceOf(number) > lostAfter.Ticks * TimeSpan.NanosecondsPerTick;
+        bool IsLost(ulong number) => isMajority && absences.AbsenceOf(number) > lostAfter;
         return
         [
-            .. members.Members.Select(m =>
-                new PlacementNode(m.Number, drained.Contains(m.Number), _runtime.IsConnected(m.Number), IsLost(m.Number))),
+            .. members.Members.Select(m => new PlacementNode(m.Number, drained.Contains(m.Number), _runtime.IsConnected(m.Number), IsLost(m.Number))
+            {
+                VotesInMeta = Majorities.Votes(m.Number, _runtime.Meta.Configuration),
+            }),
         ];
     }
 

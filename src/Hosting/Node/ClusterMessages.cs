@@ -55,11 +55,14 @@ internal sealed record Candidate(string Name, string Address, bool CanFound = fa
 /// </summary>
 /// <remarks>
 /// <c>IsFinal</c> is true if the refusal cannot end without an operator. Earlier versions never set it, so they are asked again.
-/// Three fields answer a search. <c>Candidate</c> is the answering node if it has no cluster. <c>IsFounder</c> is true if the
+/// Five fields answer a search. <c>Candidate</c> is the answering node if it has no cluster. <c>IsFounder</c> is true if the
 /// cluster was created with the data directory of the asking node. <c>HasNoLeader</c> is true if the cluster can admit no node now.
-/// Five fields answer a member. <c>Sender</c> is the answering node with its present address. <c>DrainMs</c> is the time for which it still
+/// <c>IsFounded</c> is false while the answering node waits for other founders; version 0.5 never sets it.
+/// <c>HasRestoreFrom</c> is true if that node has the option of an initial restore.
+/// Six fields answer a member. <c>Sender</c> is the answering node with its present address. <c>DrainMs</c> is the time for which it still
 /// wants to serve its clients before its removal. <c>Remembered</c> is its knowledge of the asking member. <c>RefusesSkip</c> is true if its
-/// replica has not halted at the entry. <c>IsFinishingJobs</c> asks a stopping member to stay.
+/// replica has not halted at the entry. <c>Work</c> answers a stopping member. Version 0.5 knows only <c>IsFinishingJobs</c>, which
+/// stands for <see cref="InstanceWork.Finishing"/>.
 /// </remarks>
 internal sealed record JoinAnswer(
     string? Refusal = null,
@@ -77,7 +80,10 @@ internal sealed record JoinAnswer(
     long DrainMs = 0,
     PeerMemory? Remembered = null,
     bool RefusesSkip = false,
-    bool IsFinishingJobs = false);
+    bool IsFinishingJobs = false,
+    InstanceWork Work = InstanceWork.Idle,
+    bool IsFounded = false,
+    bool HasRestoreFrom = false);
 
 /// <summary>An entry in the log of a group.</summary>
 internal sealed record GroupEntry(uint Group, ulong Index);
@@ -88,6 +94,7 @@ internal sealed record GroupEntry(uint Group, ulong Index);
     RespectNullableAnnotations = true,
     DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault)]
 [JsonSerializable(typeof(MembersRecord))]
+[JsonSerializable(typeof(AbsencesRecord))]
 [JsonSerializable(typeof(LevelRecord))]
 [JsonSerializable(typeof(FailoverLedger))]
 [JsonSerializable(typeof(CommandsRecord))]

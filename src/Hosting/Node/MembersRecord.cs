@@ -41,9 +41,11 @@ internal sealed record MembersRecord(ulong Version, IReadOnlyList<MemberRecord> 
 /// <c>EmptiedIncarnation</c> names the data directory of a former member whose replicas had all moved to other nodes; otherwise it is 0.
 /// <c>Drains</c> does not prove that: a draining member can be replaced. The number does not name the directory: a cluster that is created
 /// again at the same addresses has the same id and the same numbers.
+/// <c>WasAbsent</c> is true if the cluster has removed a former member by itself. That node may come back without an operator.
 /// </remarks>
 internal sealed record MemberRecord(
-    ulong Number, string Name, string Address, bool Drains = false, uint CommandsHash = 0, ulong EmptiedIncarnation = 0) : CatalogueObject
+    ulong Number, string Name, string Address, bool Drains = false, uint CommandsHash = 0, ulong EmptiedIncarnation = 0, bool WasAbsent = false)
+    : CatalogueObject
 {
     public static MemberRecord Of(Member member) => new(member.Number, member.Name, member.Address);
 

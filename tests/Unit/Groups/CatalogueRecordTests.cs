@@ -44,6 +44,9 @@ public sealed class CatalogueRecordTests
                 ? map.With(map.Find(1)! with { Weight = 3 }).WithReplicationFactor(3).Without(2).Write() : []),
         [typeof(AbandonedTransaction)] = (
             new AbandonedTransaction(1, [2], "orders").Write(), json => (AbandonedTransaction.Read(json) with { Groups = [2, 3] }).Write()),
+        [typeof(AbsencesRecord)] = (
+            new AbsencesRecord([new(2, 60_000, 7)]).Write(),
+            json => AbsencesRecord.Read(json) is var record ? (record with { Members = [record.Members[0] with { Ms = 1 }] }).Write() : []),
         [typeof(LevelRecord)] = (new LevelRecord(1, [2, 3]).Write(), json => (LevelRecord.Read(json) with { Awaits = [3] }).Write()),
         [typeof(FailoverLedger)] = (
             new FailoverLedger([new(1, 5, 1, 2, "connection", 0, 1, 2, 3)], [new(1, 4, [new(202612, 1, 6)])]).Write(),
