@@ -42,6 +42,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     private readonly RoundTimer _timer;
     private readonly MembershipKeeper _membership;
     private readonly EmptyFounderKeeper _founder;
+    private readonly AbsenceKeeper _absences;
     private readonly RefusedTenants _refusedTenants;
     private readonly LoadReports _loadReports;
     private readonly BalanceStatus _balancing;
@@ -79,6 +80,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _membership = new MembershipKeeper(node.Members, open, node.Options, _logger);
         Runtime.Refusals.HasServed = _membership.HasServed;
         _founder = new EmptyFounderKeeper(open, node.Catalogue, node.Options);
+        _absences = new AbsenceKeeper(Runtime);
         _refusedTenants = new RefusedTenants(node.Catalogue, Runtime);
         (_loadReports, _balancing) = (new LoadReports(Runtime, node.Options), new BalanceStatus(node.Catalogue));
         _readiness = new ReadinessKeeper(Open, () => DescribeReadiness().Explain(Describe()), _timer, firstReady, _logger)
@@ -310,7 +312,6 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     private IKeeper[] CreateKeepers(bool isInMemory)
     {
         var options = _node.Options;
-        var absences = new AbsenceKeeper(Runtime);
         return
         [
             new LimitsKeeper(_node.Catalogue, _node.Tenants.Databases, _node.Limiters, Runtime),
@@ -321,10 +322,10 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             _membership,
             _founder,
             new StartKeeper(_node.Catalogue, Open),
-            new ReplacementKeeper(_node.Members.Records, Open),
+            new SafetyKeeper(_node.Members, _node.Groups, _absences, Open, options.ReplaceLostNodesAfter),
             new ZoneKeeper(_node.Groups, Runtime, Number, options),
-            absences,
-            new PlacementKeeper(_node.Groups, _membership, absences, Open, options.ReplaceLostNodesAfter, _logger),
+            _absences,
+            new PlacementKeeper(_node.Groups, _membership, _absences, Open, options.ReplaceLostNodesAfter, _logger),
             new LoadKeeper(_node.Groups, Runtime, Number),
             _loadReports,
             _balancing,
@@ -345,6 +346,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         new CatalogueKeeper(_node.Tenants.Administration),
         new PartitionKeeper(_node.Tenants.Moves, _node.Tenants.Splits, Runtime, Runtime.LongestCommand, _stopping),
         new BalanceKeeper(_node.Tenants, _loadReports, Runtime, _node.Options.Balancing, _logger),
+        new AbsentMemberKeeper(_node.Members, _absences, Open, _node.Options.ReplaceLostNodesAfter),
         new DatabaseQuotas(_node.Tenants.Databases),
         new RestoreKeeper(_node.Catalogue, new RestoreParts(_node.Tenants).Records),
         new StrandedTransactionKeeper(_node.Tenants, Number, () => Runtime.Groups, _logger),
