@@ -139,7 +139,7 @@ public sealed class DataDirectory : IDisposable
         {
             RefuseForeign(files, path);
             RefuseLaterFormats(files, path);
-            var incarnation = request.FreshIncarnation;
+            var (incarnation, wasMember) = (request.FreshIncarnation, false);
             if (ReadIdentity(files, path, AtomicFile.ReadDurable) is var (found, stores, level))
             {
                 if (found.IsFinal)
@@ -150,15 +150,15 @@ public sealed class DataDirectory : IDisposable
                 }
 
                 incarnation = found.Incarnation;
-                var wasMember = FindLastMembers(files, path) is not null;
+                wasMember = FindLastMembers(files, path) is not null;
                 if (wasMember && request.Join is null)
-                    throw new DataDirectoryException(
-                        $"data directory {path} belongs to a node that was removed from its cluster, and creates no other one: start it with "
-                            + "--join (Join), or name another directory for a new cluster");
+                    throw RefuseRetired(path);
                 RemoveLeftovers(files, path, keepsMembers: wasMember);
             }
 
             var admission = request.Join?.Invoke();
+            if (wasMember && admission is null)
+                throw RefuseRetired(path);
             var members = admission?.Members ?? request.Members;
             var claimed = Claimed(request, members, admission, incarnation);
             AtomicFile.Replace(files, Path.Combine(path, IdentityFile.Name),
@@ -320,6 +320,10 @@ public sealed class DataDirectory : IDisposable
     }
 
     private static bool HasIdentity(IFileSystem files, string path) => files.FileExists(Path.Combine(path, IdentityFile.Name));
+
+    private static DataDirectoryException RefuseRetired(string path) => new(
+        $"data directory {path} belongs to a node that was removed from its cluster, and creates no other one: start it with --join (Join) and "
+            + "the address of a running member, or name another directory for a new cluster");
 
     private static void RefuseForeign(IFileSystem files, string path)
     {

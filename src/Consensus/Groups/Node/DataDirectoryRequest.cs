@@ -18,10 +18,10 @@ public sealed record DataDirectoryRequest
     public required ulong Cluster { get; init; }
 
     /// <summary>
-    /// Asks a running cluster to admit this node. Called for a new directory, while its lock is held. Null to create a
-    /// cluster with <see cref="Members"/>.
+    /// Asks a running cluster to admit this node. Called for a new directory, while its lock is held. Null, or a result of null, to
+    /// create a cluster with <see cref="Members"/>.
     /// </summary>
-    public Func<Admission>? Join { get; init; }
+    public Func<Admission?>? Join { get; init; }
 
     /// <summary>Name of the cluster; null accepts the name in an existing directory.</summary>
     public string? ClusterName { get; init; }
