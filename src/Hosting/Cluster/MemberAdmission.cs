@@ -78,8 +78,8 @@ internal sealed class MemberAdmission(MemberRecords records, MemberRemoval remov
             throw new MembershipException("it is not the member that is known by its number");
         if (ask.Skip is { } skip)
             return new JoinAnswer(RefusesSkip: !SkipCheck.IsAllowedBy(runtime, skip));
-        if (ask.IsStopping)
-            return new JoinAnswer(IsFinishingJobs: Node.IsFinishingJobs);
+        if (ask.IsStopping && Node.DescribeWork() is var work)
+            return new JoinAnswer(IsFinishingJobs: work == InstanceWork.Finishing, Work: work);
         if (ask.Removes == identity.Number)
             return new JoinAnswer(DrainMs: removal.OnAnnounced());
         var record = await records.ReadLocalAsync(cancellationToken).ConfigureAwait(false) ?? MembersRecord.Of(runtime.Members);
@@ -121,6 +121,8 @@ internal sealed class MemberAdmission(MemberRecords records, MemberRemoval remov
             Refusal = isNameTaken ? NameTaken(candidate.Name) : null,
             IsFinal = isNameTaken,
             IsFounder = isFounder,
+            IsFounded = identity.IsFinal,
+            HasRestoreFrom = options.RestoreFrom is not null,
             HasNoLeader = !runtime.Meta.IsLeaderReachable || runtime.Failure.IsCompleted,
         };
     }

@@ -22,6 +22,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     private readonly LostWork _lostWork = new();
     private readonly Lazy<Task> _stopped;
     private Task? _opening;
+    private volatile InstanceWork _stopStep;
     private Action? _flushLog;
     private volatile string _notStarted = "this node has not started yet";
 
@@ -114,6 +115,21 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         cancellationToken.ThrowIfCancellationRequested();
     }
 
+    /// <summary>Tells stopping peers from now on that the host stops too, and still needs a majority.</summary>
+    public void AnnounceStop()
+    {
+        if (_stopStep == InstanceWork.Idle)
+            _stopStep = InstanceWork.Finishing;
+    }
+
+    /// <summary>Tells stopping peers that the host's services have stopped, and waits while other instances need this node.</summary>
+    public Task StayForPeersAsync(CancellationToken cancellationToken)
+    {
+        _stopStep = InstanceWork.Leaving;
+        return _running is { } running && !cancellationToken.IsCancellationRequested
+            ? PeerWork.WaitAsync(running.Open, Options.ElectionTimeout, cancellationToken) : Task.CompletedTask;
+    }
+
     /// <inheritdoc cref="RaftKvNode.Describe"/>
     public ClusterDescription Describe() => _running?.Describe() ?? new(
         [.. Options.Members.OrderBy(m => m.Name, StringComparer.Ordinal).Select(m => new NodeDescription(m.Name, m.Address, false))],
@@ -158,6 +174,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
                 throw Refusal;
             loggers = queued;
             var open = await OpenPartsAsync(loggers, either.Token).ConfigureAwait(false);
+            open.DescribeWork = () => DescribeWork(open.Runtime);
             var running = new RunningNode(Parts, open, loggers, isInMemory: Starter is not null, _firstReady, _stopping.Token);
             await running.LeaveIfRemovedAsync().ConfigureAwait(false);
             Parts.Connect(open);
@@ -201,7 +218,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         var discovery = Starter is null && Options.SearchesCluster ? new NodeDiscovery(Options, Parts.Clock, loggers, OnSearch) : null;
         Task<OpenNode> Start() => Starter?.Invoke(loggers) ?? NodeStarter.StartAsync(
             Options, Parts.Files, Parts.Memory, loggers, isAlone: false, canMove: choosesAddress, Parts.Metrics.Instruments, discovery,
-            cancellationToken);
+            new Readmission(Options, Parts.Clock, loggers, OnSearch), cancellationToken);
         var open = await (discovery?.StartAsync(Start, cancellationToken) ?? Start()).ConfigureAwait(false);
         NodeLog.Started(logger, Name, (long)Parts.Clock.GetElapsedTime(began).TotalMilliseconds, open.Recovered);
         if (choosesAddress && open.Directory.Members.Current.Members is [var single])
@@ -257,6 +274,11 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         Running.CloseClients();
         await Parts.Port.CloseAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
+
+    /// <summary>A node without a host, such as a server's, leaves without a stay.</summary>
+    private InstanceWork DescribeWork(NodeRuntime runtime) => _stopStep is not InstanceWork.Idle and var step ? step
+        : runtime.Shutdown.StopReason is not null ? InstanceWork.Leaving
+        : NodeQueues.Of(Parts.DefaultClient.Context).Workers.HasJobs ? InstanceWork.HasJobs : InstanceWork.Idle;
 
     private void OnRestore(string state)
     {

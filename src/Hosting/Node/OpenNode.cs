@@ -17,8 +17,8 @@ internal sealed record OpenNode(NodeRuntime Runtime, DataDirectory Directory, Ow
     /// <summary>False for a node of a test cluster, whose members' addresses do not exist.</summary>
     public bool CanAskAddresses { get; init; }
 
-    /// <summary>True from a stop of the host that meets running jobs, until its services have stopped.</summary>
-    public bool IsFinishingJobs { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+    /// <summary>Returns the answer to a stopping peer. The function is thread-safe.</summary>
+    public Func<InstanceWork> DescribeWork { get; set; } = static () => InstanceWork.Idle;
 
     /// <summary>The data directories of the peers.</summary>
     public IPeerRegistry? Peers { get; init; }

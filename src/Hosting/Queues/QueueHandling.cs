@@ -18,6 +18,22 @@ internal static class QueueHandling
         Func<bool> isStopping,
         CancellationToken stop)
     {
+        var (workers, storing) = (message.Delivery.Queue.Node.Workers, Task.CompletedTask);
+        workers.BeginJob();
+        try
+        {
+            return storing = await HandleAsync(message, handler, backoff, isStopping, stop).ConfigureAwait(false);
+        }
+        finally
+        {
+            _ = workers.EndJobAfterAsync(storing);
+        }
+    }
+
+    private static async Task<Task> HandleAsync<T>(
+        QueueMessage<T> message, Func<QueueMessage<T>, CancellationToken, Task> handler, QueueBackoff backoff, Func<bool> isStopping,
+        CancellationToken stop)
+    {
         var stored = message.Delivery.Queue;
         var (delivery, failure, hasBegun) = (message.Delivery, default(Exception), false);
         try

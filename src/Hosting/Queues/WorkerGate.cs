@@ -14,6 +14,7 @@ internal sealed class WorkerGate
     private TaskCompletionSource? _opened;
     private TaskCompletionSource? _empty;
     private int _entered;
+    private int _jobs;
 
     // Several hosts can share the node of a test.
     private int _closers;
@@ -21,7 +22,18 @@ internal sealed class WorkerGate
     /// <summary>Is completed while the gate is open.</summary>
     public Task Opened => Volatile.Read(ref _opened)?.Task ?? Task.CompletedTask;
 
-    public bool HasWorkers => Volatile.Read(ref _entered) > 0;
+    /// <summary>True while a handler runs, or its result is not stored yet. A worker that waits for a message does not count.</summary>
+    public bool HasJobs => Volatile.Read(ref _jobs) > 0;
+
+    /// <summary>Counts a job until <see cref="EndJobAfterAsync"/>.</summary>
+    public void BeginJob() => Interlocked.Increment(ref _jobs);
+
+    /// <summary>Ends a job when its result is stored, or cannot be. Never throws.</summary>
+    public async Task EndJobAfterAsync(Task storing)
+    {
+        await storing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        Interlocked.Decrement(ref _jobs);
+    }
 
     /// <summary>Returns false if the gate is closed. <paramref name="closing"/> fires when it closes.</summary>
     public bool TryEnter(out CancellationToken closing)

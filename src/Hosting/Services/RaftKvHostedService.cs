@@ -1,30 +1,28 @@
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using RaftKv.Engine;
-using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Jobs;
 using RaftKv.Hosting.Node;
 
 namespace RaftKv.Hosting;
 
 /// <summary>
-/// Starts the node before all hosted services of the application, and stops it after them, so that all of them can use
-/// it. If the node fails, the service stops the application with an exit code other than 0, because the application's
+/// Starts the node before all hosted services of the application, so that all of them can use it. <see cref="GracefulStop"/> stops it after
+/// them. If the node fails, the service stops the application with an exit code other than 0, because the application's
 /// state is no longer replicated. The application does not wait while a new node searches its cluster, so that it answers liveness probes.
 /// </summary>
 internal sealed partial class RaftKvHostedService(
-    RaftKvNode node, WorkerGrace grace, ILoggerFactory loggers, IHostApplicationLifetime lifetime, ILogger<RaftKvHostedService> logger)
+    RaftKvNode node, GracefulStop stop, ILoggerFactory loggers, IHostApplicationLifetime lifetime, ILogger<RaftKvHostedService> logger)
     : IHostedLifecycleService
 {
     private bool _knowsLifecycle;
 
-    private OpenNode? Open => node.Lifecycle.HasStarted ? node.Lifecycle.Running.Open : null;
-
     public Task StartingAsync(CancellationToken cancellationToken)
     {
         _knowsLifecycle = true;
-        // Other services can delay the call of StoppingAsync, and idle instances would leave meanwhile.
-        lifetime.ApplicationStopping.Register(() => Open?.IsFinishingJobs |= grace.HasWorkers);
+        stop.Node = node.Lifecycle;
+        // Other services can delay the call of StoppingAsync, and other instances would leave meanwhile.
+        lifetime.ApplicationStopping.Register(node.Lifecycle.AnnounceStop);
         return BeginAsync(cancellationToken);
     }
 
@@ -33,29 +31,14 @@ internal sealed partial class RaftKvHostedService(
 
     public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
-    /// <summary>Transfers the leaderships while the application still serves requests, which go to the new leaders.</summary>
-    public Task StoppingAsync(CancellationToken cancellationToken)
-    {
-        var jobs = grace.WaitAsync(cancellationToken);
-        Open?.IsFinishingJobs = !jobs.IsCompleted;
-        return Task.WhenAll(jobs, HostStop.IgnoreTimeoutAsync(node.Lifecycle.DrainAsync(cancellationToken)));
-    }
+    /// <summary>Begins the stop without waiting for the services that were added before the node.</summary>
+    public Task StoppingAsync(CancellationToken cancellationToken) => stop.StoppingAsync(cancellationToken);
 
     /// <inheritdoc cref="StartAsync"/>
     public Task StopAsync(CancellationToken cancellationToken) =>
         _knowsLifecycle ? Task.CompletedTask : HostStop.IgnoreTimeoutAsync(node.StopAsync(cancellationToken));
 
-    public async Task StoppedAsync(CancellationToken cancellationToken)
-    {
-        var rest = await grace.FinishAsync(cancellationToken).ConfigureAwait(false);
-        if (Open is { } open)
-        {
-            open.IsFinishingJobs = false;
-            rest = await grace.StayAsync(stay => StoppingPeers.WaitAsync(open, node.Options.ElectionTimeout, stay), rest).ConfigureAwait(false);
-        }
-
-        await HostStop.IgnoreTimeoutAsync(node.StopAsync(rest)).ConfigureAwait(false);
-    }
+    public Task StoppedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
     private async Task BeginAsync(CancellationToken cancellationToken)
     {

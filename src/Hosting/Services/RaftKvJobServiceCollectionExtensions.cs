@@ -111,7 +111,7 @@ public static class RaftKvJobServiceCollectionExtensions
             throw new ArgumentException($"The name '{key.Name}' belongs to another singleton or schedule of this tenant.");
         services.AddKeyedSingleton(key, key);
         ScopedLeadership.Register(services);
-        WorkerGrace.AddTo(services);
+        GracefulStop.AddTo(services);
         services.AddSingleton<IHostedService>(provider =>
         {
             var tenant = key.Tenant is null ? provider.GetRequiredService<Tenant>() : provider.GetKeyedService<Tenant>(key.Tenant)
@@ -120,7 +120,7 @@ public static class RaftKvJobServiceCollectionExtensions
                 key.Name, tenant, (options ?? new()).LockTime, provider.GetRequiredService<IServiceScopeFactory>(),
                 new ForgivingLoggerFactory(provider.GetRequiredService<ILoggerFactory>()).CreateLogger<RaftKvNode>());
             return new SingletonCandidate(
-                singleton, tenant.Client.Context.InstanceName, prepare(singleton), provider.GetRequiredService<WorkerGrace>());
+                singleton, tenant.Client.Context.InstanceName, prepare(singleton), provider.GetRequiredService<GracefulStop>());
         });
     }
 

@@ -55,7 +55,7 @@ public static class RaftKvServiceCollectionExtensions
     internal static IServiceCollection AddTenantServices(this IServiceCollection services)
     {
         SettingsService.AddTo(services);
-        WorkerGrace.AddTo(services);
+        GracefulStop.AddTo(services);
         services.TryAddSingleton(provider => new RaftKvSynchronizationProvider(provider.GetRequiredService<Tenant>()));
         services.TryAddSingleton<IDistributedLockProvider>(provider => provider.GetRequiredService<RaftKvSynchronizationProvider>());
         services.TryAddSingleton<IDistributedReaderWriterLockProvider>(provider => provider.GetRequiredService<RaftKvSynchronizationProvider>());

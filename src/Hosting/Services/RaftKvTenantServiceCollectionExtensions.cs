@@ -76,7 +76,7 @@ public static class RaftKvTenantServiceCollectionExtensions
         ArgumentNullException.ThrowIfNull(queue);
         ArgumentNullException.ThrowIfNull(handler);
         TenantScope.Register(services, resolve: null);
-        WorkerGrace.AddTo(services);
+        GracefulStop.AddTo(services);
         return services.AddSingleton<IHostedService>(provider =>
         {
             var tenants = provider.GetRequiredService<TenantDirectory>();

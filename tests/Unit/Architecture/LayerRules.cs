@@ -188,7 +188,7 @@ internal static class LayerRules
         ("src/Hosting/Services/AppSettings", [.. Client, $"{Hosting}/Watches", $"{Hosting}/Node", $"{Hosting}/Tenants", $"{Hosting}/Lifecycle",
             $"{Hosting}/Facade"]),
         ("src/Hosting/Services/Jobs", [.. Client, $"{Hosting}/Locks", $"{Hosting}/Transactions", $"{Hosting}/Collections", $"{Hosting}/Queues",
-            $"{Hosting}/Facade"]),
+            $"{Hosting}/Lifecycle", $"{Hosting}/Facade"]),
         ("src/Hosting/Services", [$"{Engine}*", $"{Consensus}*", $"{Hosting}*"]),
         ("src/Testing/Store", [$"{Engine}*"]),
         ("src/Testing/Machines", [$"{Engine}*", $"{Consensus}*", $"{Hosting}/Remote"]),

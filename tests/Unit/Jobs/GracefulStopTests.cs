@@ -82,7 +82,7 @@ public sealed class GracefulStopTests
         var candidate = follower.Services.GetServices<IHostedService>().OfType<SingletonCandidate>().Single();
         var stopping = follower.StopAsync(hosts.Patience);
         await candidate.ExecuteTask!;
-        Assert.False(follower.Services.GetRequiredService<WorkerGrace>().WaitAsync(hosts.Patience).IsCompleted);
+        Assert.False(follower.Services.GetRequiredService<GracefulStop>().AwaitGraceAsync(hosts.Patience).IsCompleted);
         _finish.SetResult();
         await stopping;
 
@@ -96,9 +96,10 @@ public sealed class GracefulStopTests
         await using var hosts = await JobHosts.CreateAsync();
         using var impatient = new CancellationTokenSource();
         var host = await StartAsync(hosts, Timeout.InfiniteTimeSpan);
-        // The host of a test node lacks the service that stops the node.
-        var service = ActivatorUtilities.CreateInstance<RaftKvHostedService>(host.Services);
-        var grace = host.Services.GetRequiredService<WorkerGrace>().WaitAsync(impatient.Token);
+        // The host of a test node lacks the service that names the node.
+        var service = host.Services.GetRequiredService<GracefulStop>();
+        service.Node = host.Services.GetRequiredService<RaftKvNode>().Lifecycle;
+        var grace = service.AwaitGraceAsync(impatient.Token);
         await impatient.CancelAsync();
         await grace;
 

@@ -10,7 +10,7 @@ namespace RaftKv.Hosting.Jobs;
 /// <param name="instance">Value that the leader publishes.</param>
 /// <param name="create">Creates the service in the scope of a leadership.</param>
 /// <param name="grace">Precedes the stop, because the service can have handlers of a queue.</param>
-internal sealed class SingletonCandidate(Singleton singleton, string instance, Func<IServiceProvider, IHostedService> create, WorkerGrace grace)
+internal sealed class SingletonCandidate(Singleton singleton, string instance, Func<IServiceProvider, IHostedService> create, GracefulStop grace)
     : BackgroundService, IHostedLifecycleService
 {
     private static readonly TimeSpan ShortestPause = TimeSpan.FromSeconds(1), LongestPause = TimeSpan.FromMinutes(1);
@@ -34,7 +34,7 @@ internal sealed class SingletonCandidate(Singleton singleton, string instance, F
 
         async Task StopAfterGraceAsync()
         {
-            await grace.WaitAsync(cancellationToken).ConfigureAwait(false);
+            await grace.AwaitGraceAsync(cancellationToken).ConfigureAwait(false);
             await _stopping.CancelAsync().ConfigureAwait(false);
         }
     }
