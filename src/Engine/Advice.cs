@@ -5,7 +5,8 @@ public static class Advice
 {
     /// <summary>For a node whose data the other nodes can replace.</summary>
     public const string Rejoin =
-        "if every group has a leader without this node, move its directory aside and start it with --join (Join), which makes it a new member";
+        "if every group has a leader without this node, move its directory aside and start it with --join (Join) or its list of all "
+            + "members, which makes it a new member";
 
     /// <summary>For data that no other node has.</summary>
     public const string Restore = $"move the directory aside and keep it, then restore a backup or recover a copy; see {WorstDay}";

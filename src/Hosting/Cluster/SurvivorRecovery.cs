@@ -180,7 +180,7 @@ internal sealed class SurvivorRecovery
         {
             var node = await NodeStarter.StartAsync(
                 options, _disk is PhysicalFileSystem ? _files : _disk, ProcessMemory.For(options), NullLoggerFactory.Instance, isAlone: true,
-                canMove: false, instruments: null, discovery: null, cancellationToken).ConfigureAwait(false);
+                canMove: false, instruments: null, discovery: null, readmission: null, cancellationToken).ConfigureAwait(false);
             CatalogueChange catalogue;
             try
             {

@@ -117,7 +117,7 @@ public class RefusalTests
     }
 
     [SkippableFact]
-    public async Task A_node_that_lost_its_data_does_not_take_part_under_its_old_name()
+    public async Task A_node_that_lost_its_data_returns_as_a_new_member()
     {
         using var bench = await Bench.StartAsync(3);
         var node = bench.Cluster.Nodes[2];
@@ -125,9 +125,11 @@ public class RefusalTests
         await node.Process!.KillAsync();
         Directory.Delete(node.DataDirectory, recursive: true);
         var wiped = bench.Cluster.Start(node);
-        Assert.True(await wiped.WaitAsync(Patience), "a node without its data was let in by its peers");
-        Assert.NotEqual(0, wiped.ExitCode);
-        Assert.StartsWith("raftkv: ", wiped.LastError, StringComparison.Ordinal);
+        Assert.NotNull(await wiped.Ready.WaitAsync(Patience));
+        Assert.True(await RealTime.Until(() => Task.FromResult(wiped.Errors.Any(line => line.Contains("node n3 is ready", StringComparison.Ordinal))),
+            Patience));
+        Assert.Contains(wiped.Errors, line => line.Contains("as node 4; its members are n1, n2, n3", StringComparison.Ordinal));
+        Assert.Empty(await Bench.MissingAsync(node, "before", 50));
         await Bench.FillAsync(bench.Cluster.Nodes[0], "after", 10);
         Assert.Empty(await Bench.MissingAsync(bench.Cluster.Nodes[1], "before", 50));
     }

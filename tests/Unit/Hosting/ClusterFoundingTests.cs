@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
@@ -77,7 +78,7 @@ public sealed class ClusterFoundingTests : IDisposable
     }
 
     [Fact]
-    public async Task A_founder_that_lost_its_data_stops_and_creates_no_second_cluster()
+    public async Task A_founder_that_lost_its_data_waits_for_a_majority_and_creates_no_second_cluster()
     {
         var members = Members(3);
         var nodes = await FoundAsync(members);
@@ -90,14 +91,15 @@ public sealed class ClusterFoundingTests : IDisposable
             var (wiped, down, left) = (i, (i + 1) % 3, (i + 2) % 3);
             Directory.Move(DirectoryOf(wiped), DirectoryOf(wiped) + "-lost");
             await using var remaining = await StartAsync(left, members);
-            await using (var empty = await StartAsync(wiped, members))
+            await using (var empty = new RaftKvNode(OptionsOf(wiped, members)))
             {
+                var opening = empty.Lifecycle.OpenAsync(NullLoggerFactory.Instance, default);
+                await empty.Lifecycle.Searching.WaitAsync(Patience);
                 Assert.Contains(
-                    "with another data directory: check its path and mounts. If you are replacing a lost cluster, stop its old member "
-                    + $"n{left + 1}. If only n{wiped + 1} has lost its data: {Advice.Rejoin}",
-                    await empty.Failure.WaitAsync(Patience),
+                    $"directory is empty (check its path and mounts), and it waits until the cluster of {members[left].Address} has a leader",
+                    empty.DescribeReadiness().Reason,
                     StringComparison.Ordinal);
-                Assert.False(remaining.IsReady || remaining.Failure.IsCompleted);
+                Assert.False(opening.IsCompleted || remaining.IsReady || remaining.Failure.IsCompleted);
             }
 
             await using var back = await StartAsync(down, members);
@@ -105,6 +107,27 @@ public sealed class ClusterFoundingTests : IDisposable
             Directory.Delete(DirectoryOf(wiped), recursive: true);
             Directory.Move(DirectoryOf(wiped) + "-lost", DirectoryOf(wiped));
         }
+    }
+
+    [Fact]
+    public async Task A_founder_that_lost_its_data_and_starts_first_stops_and_joins_at_its_next_start()
+    {
+        var members = Members(3);
+        var nodes = await FoundAsync(members);
+        Assert.Equal(ResultStatus.Ok, await TestCluster.PutAsync(nodes[0], "k", "1"));
+        await Task.WhenAll(nodes.Select(n => n.StopAsync()));
+        Directory.Delete(DirectoryOf(0), recursive: true);
+        await using var empty = await StartAsync(0, members);
+        await using var second = await StartAsync(1, members);
+        Assert.Contains(
+            "with another data directory: check its path and mounts. If you are replacing a lost cluster, stop its old member n2. "
+            + $"If only n1 has lost its data: {Advice.Rejoin}",
+            await empty.Failure.WaitAsync(Patience),
+            StringComparison.Ordinal);
+        await empty.StopAsync();
+        await using var third = await StartAsync(2, members);
+        await using var again = await StartAsync(0, members);
+        Assert.Equal("1", await TestCluster.GetAsync(again, "k"));
     }
 
     /// <summary>A single founder dials no peer and waits for none, so the joined node must tell it.</summary>
@@ -223,7 +246,10 @@ public sealed class ClusterFoundingTests : IDisposable
         Assert.All(nodes, node => Assert.False(node.IsReady));
     }
 
-    private Task<RaftKvNode> StartAsync(int i, IList<RaftKvMember> members, Action<RaftKvOptions>? configure = null)
+    private Task<RaftKvNode> StartAsync(int i, IList<RaftKvMember> members, Action<RaftKvOptions>? configure = null) =>
+        RaftKvNode.StartAsync(OptionsOf(i, members, configure));
+
+    private RaftKvOptions OptionsOf(int i, IList<RaftKvMember> members, Action<RaftKvOptions>? configure = null)
     {
         var options = new RaftKvOptions
         {
@@ -236,7 +262,7 @@ public sealed class ClusterFoundingTests : IDisposable
             LogSegmentBytes = 4 << 20,
         };
         configure?.Invoke(options);
-        return RaftKvNode.StartAsync(options);
+        return options;
     }
 
     private async Task RefusedAsync(IList<RaftKvMember> members, Action<RaftKvOptions> configure, string sentence)

@@ -12,7 +12,8 @@ namespace RaftKv.Tests.Unit.Transport;
 public sealed class CopiedNodeTests
 {
     private const string WayOut =
-        "if every group has a leader without this node, move its directory aside and start it with --join (Join), which makes it a new member";
+        "if every group has a leader without this node, move its directory aside and start it with --join (Join) or its list of all "
+            + "members, which makes it a new member";
     private readonly MemoryFiles _files = new();
 
     /// <summary>Node 2 of three: node 1 dials it, and it dials node 3.</summary>

@@ -56,7 +56,8 @@ internal static class NodeStarter
     /// <summary>
     /// Opens and starts a node with real files, sockets and threads. With <paramref name="isAlone"/>, it runs without a network, as the
     /// only voter of all groups. With <paramref name="canMove"/>, it takes another port if its own one is in use. With a
-    /// <paramref name="discovery"/>, a new node searches its cluster. In a simulation, the node gets the simulation's threads and network.
+    /// <paramref name="discovery"/>, a new node searches its cluster. Otherwise it tries the <paramref name="readmission"/> first. In a simulation,
+    /// the node gets the simulation's threads and network.
     /// </summary>
     public static async Task<OpenNode> StartAsync(
         RaftKvOptions options,
@@ -67,6 +68,7 @@ internal static class NodeStarter
         bool canMove,
         NodeInstruments? instruments,
         NodeDiscovery? discovery,
+        Readmission? readmission,
         CancellationToken cancellationToken)
     {
         var files = new RetryingFileSystem(disk);
@@ -141,22 +143,36 @@ internal static class NodeStarter
             IsAlone = isAlone,
             Adjust = configuration => configuration with { IsOnlyVoter = isAlone, LimitsPools = simulator is null },
             MakeDriver = shards => simulator?.CreateDriver(shards) ?? (driver = new ThreadedDriver(clock, shards)),
-            Join = options.Join is null ? null : () => JoinAsync().ForBlocking().GetAwaiter().GetResult(),
+            Join = options.Join is null && readmission is null ? null : () => JoinAsync().ForBlocking().GetAwaiter().GetResult(),
         };
-        Task<Admission> JoinAsync() => discovery is null
-            ? ClusterJoin.JoinAsync(options, options.Join!, self, hasSockets && bound is null ? listen : null, security, loggers, cancellationToken)
-            : discovery.FindPlaceAsync(
-                DataDirectory.IdentifyProvisional(files, options.DataDirectory),
-                DataDirectory.FindLastMembers(files, options.DataDirectory),
-                Listen(self, options.ListenAddress ?? self.Address, listen),
-                security,
-                cancellationToken);
+        async Task<Admission?> JoinAsync()
+        {
+            var provisional = DataDirectory.IdentifyProvisional(files, options.DataDirectory);
+            var lastMembers = provisional is null ? null : DataDirectory.FindLastMembers(files, options.DataDirectory);
+            var (address, unbound) = (options.ListenAddress ?? self.Address, hasSockets && bound is null ? listen : null);
+            if (discovery is not null)
+                return await discovery.FindPlaceAsync(provisional, lastMembers, Listen(self, address, listen), security, cancellationToken)
+                    .ConfigureAwait(false);
+            var place = readmission is null ? null
+                : await readmission.TryJoinAsync(self, provisional, lastMembers, security, CheckPort, cancellationToken).ConfigureAwait(false);
+            if (place is not null || options.Join is null)
+                return place;
+            return await ClusterJoin.JoinAsync(options, options.Join, self, unbound, security, loggers, cancellationToken).ConfigureAwait(false);
+
+            void CheckPort()
+            {
+                if (unbound is not null)
+                    Listen(self, address, unbound).Dispose();
+            }
+        }
+
         OpenNode? node = null;
         try
         {
             node = Open(options, environment, loggers) with { Security = security, CanAskAddresses = !isAlone };
             files.StopWaiting();
-            if (!isAlone && (!node.Directory.IsNew || options.Join is not null))
+            var hasJoined = options.Join is not null || node.Directory.Identity.Number > (ulong)node.Directory.Identity.FounderCount;
+            if (!isAlone && (!node.Directory.IsNew || hasJoined))
                 node.Runtime.UpgradeWait.Begin();
             node.Runtime.Start();
             // A removed node must not vote for another removed node.

@@ -1,0 +1,129 @@
+using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Cluster;
+using RaftKv.Tests.Harness;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Hosting;
+
+/// <summary>An empty node has the list of members with which its cluster was founded, and no address to join.</summary>
+[Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
+public sealed class ReadmissionTests
+{
+    [Fact]
+    public async Task Each_founder_in_turn_is_replaced_by_an_empty_node_with_the_same_settings()
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.StartAllAsync();
+        await cluster[0].DefaultTenant.PutAsync("k", "1");
+        for (var i = 0; i < 3; i++)
+        {
+            await LoseAsync(cluster, i);
+            var node = await cluster.StartAsync(i);
+            await node.FirstReady.WithPatience();
+            Assert.Equal((ulong)i + 4, node.Running.Number);
+        }
+
+        await cluster.StopAsync(0);
+        await (await cluster.StartAsync(0)).FirstReady.WithPatience();
+        Assert.Equal(4UL, cluster[0].Running.Number);
+        Assert.Equal("1", (await cluster[0].DefaultTenant.GetAsync("k"))?.Text);
+        Assert.Equal(["n1", "n2", "n3"], (await cluster[0].Members.ListAsync()).Select(m => m.Name));
+    }
+
+    [Fact]
+    public async Task The_first_node_of_a_grown_cluster_is_replaced_if_it_lists_the_others()
+    {
+        await using var cluster = new TestCluster(1);
+        await cluster.StartAllAsync();
+        await cluster[0].DefaultTenant.PutAsync("k", "1");
+        RaftKvNode[] others = [await cluster.JoinAsync("n2"), await cluster.JoinAsync("n3")];
+        await others[1].FirstReady.WithPatience();
+        await LoseAsync(cluster, 0);
+        var options = cluster.OptionsOf(0);
+        options.Members = [.. options.Members, .. others.Select(node => node.Options.Members[0])];
+        await (cluster.Nodes[0] = await RaftKvNode.StartAsync(options)).FirstReady.WithPatience();
+        Assert.Equal((4UL, "1"), (cluster[0].Running.Number, (await cluster[0].DefaultTenant.GetAsync("k"))?.Text));
+    }
+
+    [Fact]
+    public async Task A_node_whose_mount_is_missing_does_not_replace_the_only_copy_of_a_group()
+    {
+        await using var cluster = new TestCluster(3, o => (o.Groups, o.ReplicationFactor) = (3, 1));
+        await cluster.StartAllAsync();
+        await cluster.AwaitSingleReplicasAsync();
+        await cluster.StopAsync(2);
+        var options = cluster.OptionsOf(2);
+        options.DataDirectory += "-empty";
+        await AssertWaitsAsync(options, "has no majority without the data of n3");
+        await (await cluster.StartAsync(2)).FirstReady.WithPatience();
+        Assert.Equal(3UL, cluster[2].Running.Number);
+    }
+
+    [Fact]
+    public async Task An_old_machine_only_delays_the_founders_of_a_new_cluster()
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.StartAllAsync();
+        await cluster[0].DefaultTenant.PutAsync("k", "old");
+        await LoseAsync(cluster, 0);
+        await LoseAsync(cluster, 1);
+        var first = cluster.Nodes[0] = new RaftKvNode(cluster.OptionsOf(0));
+        var opening = first.Lifecycle.OpenAsync(NullLoggerFactory.Instance, default);
+        await Wait.UntilAsync(() => first.DescribeReadiness().Reason!.EndsWith("stop that old member", StringComparison.Ordinal));
+
+        await LoseAsync(cluster, 2);
+        await opening.WithPatience();
+        await cluster.StartAsync(1);
+        await (await cluster.StartAsync(2)).FirstReady.WithPatience();
+        Assert.Equal(1UL, first.Running.Number);
+        Assert.Null(await first.DefaultTenant.GetAsync("k"));
+    }
+
+    [Fact]
+    public async Task A_survivor_that_was_recovered_alone_admits_no_founder()
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.StartAllAsync();
+        await cluster.StopAsync(2);
+        await LoseAsync(cluster, 0);
+        await LoseAsync(cluster, 1);
+        var recovery = SurvivorRecovery.Open(cluster.DirectoryOf(2), cluster.OptionsOf(2), new RaftKv.Engine.Io.PhysicalFileSystem());
+        await recovery.RunAsync(default);
+        await (await cluster.StartAsync(2)).FirstReady.WithPatience();
+        Assert.Equal(1UL, (await cluster.StartAsync(0)).Running.Number);
+        Assert.Single(await cluster[2].Members.ListAsync());
+    }
+
+    [Fact]
+    public async Task A_node_with_an_initial_restore_joins_only_members_that_have_that_option_too()
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.StartAllAsync();
+        await LoseAsync(cluster, 0);
+        var options = cluster.OptionsOf(0);
+        options.RestoreFrom = Directory.CreateDirectory($"{options.DataDirectory}-backups").FullName;
+        await Assert.ThrowsAsync<RaftKvStartException>(() => RaftKvNode.StartAsync(options).WithPatience());
+        Assert.Equal(3UL, (await cluster[1].Members.Records.ReadAsync(default)).ToMembership().HighestNumber);
+
+        // After the start, only the answers to other nodes read the option.
+        cluster[1].Options.RestoreFrom = options.RestoreFrom;
+        await cluster[1].DefaultTenant.PutAsync("k", "1");
+        cluster.Nodes[0] = await RaftKvNode.StartAsync(options).WithPatience();
+        Assert.Equal("1", (await cluster[0].DefaultTenant.GetAsync("k"))?.Text);
+    }
+
+    private static async Task AssertWaitsAsync(RaftKvOptions options, string reason)
+    {
+        await using var node = new RaftKvNode(options);
+        _ = node.Lifecycle.OpenAsync(NullLoggerFactory.Instance, default);
+        await Wait.UntilAsync(() => node.DescribeReadiness().Reason!.Contains(reason, StringComparison.Ordinal));
+    }
+
+    private static async Task LoseAsync(TestCluster cluster, int node)
+    {
+        await cluster.StopAsync(node);
+        Directory.Delete(cluster.DirectoryOf(node), recursive: true);
+    }
+}
