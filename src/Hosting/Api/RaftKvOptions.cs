@@ -86,7 +86,8 @@ public sealed class RaftKvOptions
     /// </para>
     /// <para>
     /// After that, the list is an address book. It can have new addresses, and it needs this node only. The node connects
-    /// to missing members at their last known address. Add a node with <see cref="Join"/>.
+    /// to missing members at their last known address. Add a node with <see cref="Join"/>. A member that has lost its data
+    /// asks the listed nodes to admit it again, and its start waits until they can.
     /// </para>
     /// </remarks>
     [Setting(
@@ -285,7 +286,7 @@ public sealed class RaftKvOptions
     /// </summary>
     /// <remarks>
     /// A machine that restarts is usually back within 10 minutes. A node that returns later gets other replicas. Without
-    /// a spare node, replicas stay where they are.
+    /// a spare node, replicas stay where they are. A member without replicas is removed after a day, or after this time if it is longer.
     /// </remarks>
     [Setting(
         "Time without contact after which other nodes take over the replicas of a node",

@@ -113,8 +113,8 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
             return problem;
         List<ClusterProblem> answers =
         [
-            new("Then move aside what is left of its directory, and start it with --join in the place of --cluster. "
-                + "The other nodes send it the data. An embedded node has the option Join.",
+            new("Then move aside what is left of its directory, and start it with its usual settings. The other nodes send it the data. "
+                + "If these settings name no other running node, add --join as below, or Join in an embedded node.",
                 $"raftkv serve --id {node.Name} --data EMPTY_DIRECTORY --listen {node.Address} --join {member.Address}"),
         ];
         // The cluster refuses a removal that leaves a group with fewer replicas.
