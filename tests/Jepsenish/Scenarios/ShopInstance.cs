@@ -48,7 +48,7 @@ internal sealed class ShopInstance(string name, string directory) : IDisposable
     public void Start(IEnumerable<ShopInstance> join, IEnumerable<string>? settings = null, MachineShim? machine = null) => StartProcess(
         ["--Redis", $"127.0.0.1:{RedisPort}",
             "--RaftKv:NodeName", name, "--RaftKv:DataDirectory", DataDirectory, $"--RaftKv:Members:{name}", PeerAddress,
-            "--RaftKv:Join", string.Join(',', join.Select(instance => instance.PeerAddress)), "--RaftKv:StoreMemoryBytes", "128MiB",
+            .. JoinSetting(join), "--RaftKv:StoreMemoryBytes", "128MiB",
             .. settings ?? []],
         machine);
 
@@ -85,6 +85,10 @@ internal sealed class ShopInstance(string name, string directory) : IDisposable
         _process?.Dispose();
         _http.Dispose();
     }
+
+    /// <summary>An instance that is alone has nobody to join.</summary>
+    private string[] JoinSetting(IEnumerable<ShopInstance> join) =>
+        string.Join(',', join.Select(instance => instance.PeerAddress)) is var all && all == PeerAddress ? [] : ["--RaftKv:Join", all];
 
     private void StartProcess(string[] settings, MachineShim? machine)
     {

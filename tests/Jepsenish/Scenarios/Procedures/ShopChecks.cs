@@ -20,10 +20,12 @@ internal sealed class ShopChecks(ShopCluster cluster, Customers customers)
     /// <summary>The setting and the cached price that each instance must show. A rollback sets them back.</summary>
     public (string Greeting, string CakePrice) Expected { get; set; }
 
-    /// <summary>Starts three instances, and gives each service something to lose.</summary>
-    public async Task OpenShopAsync()
+    public Task OpenShopAsync() => OpenShopAsync(instances: 3);
+
+    /// <summary>Starts the first instances, and gives each service something to lose.</summary>
+    public async Task OpenShopAsync(int instances)
     {
-        await cluster.AddAsync("n1", "n2", "n3");
+        await cluster.AddAsync([.. Enumerable.Range(1, instances).Select(i => $"n{i}")]);
         Assert.Equal(HttpStatusCode.Unauthorized, await cluster.All[0].SendAsync(HttpMethod.Get, "raftkv/v1/nodes"));
         await SetPriceAsync("tea", $"{Tea}");
         var created = await cluster.OperateAsync(HttpMethod.Post, $"tenants/{cluster.Tenant}/tokens");
@@ -135,7 +137,7 @@ internal sealed class ShopChecks(ShopCluster cluster, Customers customers)
     /// <summary>Two instances change the price in turn, so each instance must learn of another one's change.</summary>
     private async Task ChangePriceAsync()
     {
-        foreach (var instance in cluster.All[..2])
+        foreach (var instance in cluster.All.Take(2))
         {
             Expected = Expected with { CakePrice = $"{++_changes}" };
             await SetPriceAsync("cake", Expected.CakePrice, instance);
