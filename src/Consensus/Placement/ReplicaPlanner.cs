@@ -193,8 +193,10 @@ public static class ReplicaPlanner
                 return;
             var given = _movable.Where(g => CanExchange(g, most.Key, least.Key)).DistinctBy(g => g.Load);
             var taken = _movable.Where(g => CanExchange(g, least.Key, most.Key)).DistinctBy(g => g.Load).ToList();
+            // Loads are rounded, so groups that differ by a factor of two can be equal, and noise would move their replicas.
             var best = given
                 .SelectMany(_ => taken, (g, t) => (Given: g, Taken: t, Left: Math.Abs(difference - (2 * (g.Load - t.Load)))))
+                .Where(e => e.Given.Load > 2 * e.Taken.Load)
                 .DefaultIfEmpty()
                 .MinBy(e => e.Left);
             if (best.Given is null || 2 * best.Left > difference)

@@ -72,6 +72,14 @@ public class ReplicaPlannerProperties
     }
 
     [Fact]
+    public void Loads_that_differ_only_by_their_rounding_move_no_replica()
+    {
+        var map = Loaded(GroupMap.CreateFirst(4, 2).WithReplicationFactor(1), [2, 2, 1, 1]);
+        map = map.With([.. map.Groups.Select((g, i) => g with { Replicas = [i < 2 ? 1UL : 2] })]);
+        Assert.Same(map, ReplicaPlanner.Next(map, Nodes(2)));
+    }
+
+    [Fact]
     public void Leaders_are_distributed_by_load()
     {
         var map = Loaded(GroupMap.CreateFirst(9, 3), [3, 0, 0, 3, 0, 0, 3, 0, 0]);
