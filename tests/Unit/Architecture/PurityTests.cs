@@ -20,6 +20,8 @@ public partial class PurityTests
     {
         ["src/Consensus/Groups/Clock/MonotonicClock.cs"] = ["Stopwatch", "DateTimeOffset", "File"],
         ["src/Consensus/Groups/Node/NodeRuntime.cs"] = ["Task", "ValueTask"],
+        ["src/Consensus/Groups/Node/HistoryFile.cs"] = ["Task"],
+        ["src/Consensus/Groups/Node/HistoryHandover.cs"] = ["Task"],
         ["src/Consensus/Groups/Node/INodeOwner.cs"] = ["Task"],
         ["src/Consensus/Groups/Node/NodeShutdown.cs"] = ["Task", "Interlocked"],
         ["src/Consensus/Groups/Node/PeerEvents.cs"] = ["Task"],

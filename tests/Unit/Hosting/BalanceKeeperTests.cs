@@ -176,7 +176,7 @@ public sealed class BalanceKeeperTests
         return group;
     }
 
-    private static Task FillAsync(RaftKvNode node, params string[] tenants) =>
+    private static Task<PutResult[]> FillAsync(RaftKvNode node, params string[] tenants) =>
         Task.WhenAll(tenants.Select(name => node.Tenants.Open(name).PutAsync("large", new string('x', 200_000)).AsTask()));
 
     private static Func<bool> After(int seconds)

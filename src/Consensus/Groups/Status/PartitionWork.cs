@@ -8,7 +8,7 @@ namespace RaftKv.Consensus.Groups.Status;
 
 /// <summary>
 /// Counts the work of clients for each partition of a replica, in the unit of <see cref="GroupView.Work"/>. A sample of the requests shows
-/// whether a split would divide that work. Thread-safe and approximate.
+/// whether a split would divide that work. Threads can overwrite each other's counts, so these are approximate.
 /// </summary>
 internal sealed class PartitionWork
 {
@@ -34,7 +34,7 @@ internal sealed class PartitionWork
         if (command.Length < CommandEnvelope.Size || !CommandEnvelope.Kind(command).IsClientWork())
             return;
         var counts = CountsOf(partition);
-        Interlocked.Add(ref counts.Work, work);
+        counts.Work += work;
         if (++counts.Commands % SampledCommands == 0)
             counts.AddSample(ClassesOf(command), SampledCommands * work);
     }
@@ -45,7 +45,7 @@ internal sealed class PartitionWork
     public void AddRead(uint partition, ReadOnlySpan<byte> key, long work)
     {
         var counts = CountsOf(partition);
-        Interlocked.Add(ref counts.Work, work);
+        counts.Work += work;
         counts.AddSample(key.IsEmpty ? AllClasses : ClassOf(key), work);
     }
 
@@ -55,8 +55,8 @@ internal sealed class PartitionWork
         var taken = new Dictionary<uint, (long, KeyUse)>();
         foreach (var (partition, counts) in _counts)
         {
-            if (Interlocked.Exchange(ref counts.Work, 0) is > 0 and var work)
-                taken[partition] = (work, counts.TakeUse());
+            if (counts.Work > 0)
+                (taken[partition], counts.Work) = ((counts.Work, counts.TakeUse()), 0);
             else
                 _counts.TryRemove(partition, out _);
         }
@@ -104,7 +104,6 @@ internal sealed class PartitionWork
         public long Work;
         public uint Commands;
 
-        // Threads can overwrite each other's samples.
         private long[]? _workByClass;
         private long _jointWork;
         private int _samples;
