@@ -59,7 +59,7 @@ public static class ReplicaPlanner
     public static IReadOnlyList<uint> FindGroupsBecomingSafer(GroupMap map, IReadOnlyList<PlacementNode> nodes) =>
     [
         .. new Plan(map, nodes).ListTargets()
-            .Where(g => ReplicaPlacement.IsSafer(g.Target, g.Voters, nodes, map.Layout)).Select(g => g.Number),
+            .Where(g => g.Target.Count > 1 && ReplicaPlacement.IsSafer(g.Target, g.Voters, nodes, map.Layout)).Select(g => g.Number),
     ];
 
     private sealed class Plan
@@ -109,13 +109,20 @@ public static class ReplicaPlanner
             : [.. Zones.Choose(_replicaCount, Rank(_connected, group), Rank(_eligible, group)).Order()];
 
         /// <summary>Lists the groups that can change, each with its voters and the replicas that repairs and spreading give it next.</summary>
-        public IEnumerable<(uint Number, IReadOnlyList<ulong> Voters, IReadOnlyList<ulong> Target)> ListTargets() =>
-            from held in _movable
-            let voters = held.Former.Count > 0 ? held.Former : held.Replicas
-            let repaired = Repaired(held)
-            let target = (CanImprove ? FindBetterZones(held with { Replicas = repaired }) : null) ?? repaired
-            where target.Except(voters).All(_connected.Contains)
-            select (held.Number, voters, (IReadOnlyList<ulong>)target);
+        public IEnumerable<(uint Number, IReadOnlyList<ulong> Voters, IReadOnlyList<ulong> Target)> ListTargets()
+        {
+            // Moves that cannot end keep other groups from beginning theirs.
+            var stuck = _movable.FindAll(g => g.Former.Count > 0 && !Repaired(g).Except(g.Former).All(_connected.Contains));
+            (_moving, _movingLoad) = (stuck.Count, stuck.Sum(g => g.Load));
+            return
+                from held in _movable
+                where held.Former.Count > 0 || CanMove(held)
+                let voters = held.Former.Count > 0 ? held.Former : held.Replicas
+                let repaired = Repaired(held)
+                let target = (CanImprove ? FindBetterZones(held with { Replicas = repaired }) : null) ?? repaired
+                where target.Except(voters).All(_connected.Contains)
+                select (held.Number, voters, (IReadOnlyList<ulong>)target);
+        }
 
         public void Repair()
         {

@@ -64,7 +64,10 @@ internal sealed class SafetyKeeper : IKeeper
             .. lost.Select(g => new GroupReadiness(g, "the replica that this node has lost is not replaced yet"))
                 .Concat(improving.Select(g => new GroupReadiness(g, "its new replicas do not vote yet"))).DistinctBy(g => g.Group),
         ];
-        (_runtime.Readiness.AwaitedGroups, _isDone) = (awaited, awaited.Count == 0);
+        // A growth that is only interrupted is awaited again when it goes on.
+        var wanted = ReplicaPlacement.VoterCount(nodes.Count(n => !n.IsDraining), map.ReplicationFactor);
+        var lacksVoters = map.Groups.Any(g => !g.IsGivenUp(members) && (g.Former.Count > 0 ? g.Former : g.Replicas).Count < wanted);
+        (_runtime.Readiness.AwaitedGroups, _isDone) = (awaited, awaited.Count == 0 && !lacksVoters);
     }
 
     /// <summary>True also for a change of learners, which precedes that of the voters.</summary>

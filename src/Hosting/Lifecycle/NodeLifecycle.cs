@@ -216,10 +216,13 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         NodeLog.Starting(logger, Options);
         var began = Parts.Clock.GetTimestamp();
         var discovery = Starter is null && Options.SearchesCluster ? new NodeDiscovery(Options, Parts.Clock, loggers, OnSearch) : null;
+        var readmission = new Readmission(Options, Parts.Clock, loggers, OnSearch);
         Task<OpenNode> Start() => Starter?.Invoke(loggers) ?? NodeStarter.StartAsync(
             Options, Parts.Files, Parts.Memory, loggers, isAlone: false, canMove: choosesAddress, Parts.Metrics.Instruments, discovery,
-            new Readmission(Options, Parts.Clock, loggers, OnSearch), cancellationToken);
+            readmission, cancellationToken);
         var open = await (discovery?.StartAsync(Start, cancellationToken) ?? Start()).ConfigureAwait(false);
+        if (open is { CanAskAddresses: true, Own.Current.IsFinal: false })
+            _ = readmission.WatchFounderAsync(open, _stopping.Token);
         NodeLog.Started(logger, Name, (long)Parts.Clock.GetElapsedTime(began).TotalMilliseconds, open.Recovered);
         if (choosesAddress && open.Directory.Members.Current.Members is [var single])
             NodeLog.SingleNode(logger, Name, open.Directory.FullPath, single.Address);

@@ -33,6 +33,38 @@ public sealed class ReadmissionTests
     }
 
     [Fact]
+    public async Task An_empty_node_that_gets_no_answer_at_its_start_ends_when_its_cluster_appears()
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.StartAllAsync();
+        for (var i = 0; i < 2; i++)
+        {
+            await LoseAsync(cluster, i);
+            await (await cluster.StartAsync(i)).FirstReady.WithPatience();
+        }
+
+        await LoseAsync(cluster, 2);
+        await Task.WhenAll(cluster.StopAsync(0), cluster.StopAsync(1));
+        var founder = await cluster.StartAsync(2);
+        await Task.WhenAll(cluster.StartAsync(0), cluster.StartAsync(1));
+        await founder.Failure.WithPatience();
+        await cluster.StopAsync(2);
+        await (await cluster.StartAsync(2)).FirstReady.WithPatience();
+        Assert.Equal(6UL, cluster[2].Running.Number);
+    }
+
+    [Fact]
+    public async Task A_second_process_with_the_settings_of_a_running_member_does_not_wait_for_its_place()
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.StartAllAsync();
+        var options = cluster.OptionsOf(2);
+        options.DataDirectory += "-twin";
+        var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => RaftKvNode.StartAsync(options).WithPatience());
+        Assert.StartsWith("another node runs at", refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task The_first_node_of_a_grown_cluster_is_replaced_if_it_lists_the_others()
     {
         await using var cluster = new TestCluster(1);

@@ -13,7 +13,7 @@ namespace RaftKv.Hosting.Node;
 /// <see cref="RaftKvOptions.Members"/>, and a node that was removed also asks the last members that it knew.
 /// </summary>
 /// <remarks>
-/// A node that finds no cluster of its own becomes a founder. That creates no second cluster, because a founding needs all listed nodes.
+/// A node that finds no cluster of its own becomes a founder. A founding needs all listed nodes, so only their loss can create a second.
 /// Invariant: old machines without a leader admit no founder of a new cluster, and neither does a survivor that was recovered alone:
 /// <c>ReadmissionTests</c>.
 /// </remarks>
@@ -24,6 +24,7 @@ namespace RaftKv.Hosting.Node;
 internal sealed class Readmission(RaftKvOptions options, ClientClock clock, ILoggerFactory loggers, Action<string> onState)
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(500), WarningInterval = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan FounderPause = TimeSpan.FromSeconds(5);
 
     /// <summary>Returns the node's new place; null if no address answers for its cluster. Waits while that cluster cannot admit it yet.</summary>
     /// <param name="self">This node, with its present address.</param>
@@ -53,6 +54,9 @@ internal sealed class Readmission(RaftKvOptions options, ClientClock clock, ILog
             if (members.Find(m => m.Answer!.Refusal is not null) is { } refused)
                 throw ClusterJoin.Refused(self.Name, refused.Address, refused.Answer!);
             checkPort();
+            // A copy of a member's settings would otherwise take its place at that member's next restart.
+            if ((await AskAsync(self.Address).ConfigureAwait(false)).Answer is not null)
+                throw new RaftKvStartException($"another node runs at {self.Address}, the address of {self.Name}: stop it, or choose another name");
             var state = FindObstacle(members);
             foreach (var member in members.Where(m => state is null && !m.Answer!.HasNoLeader).ToList())
             {
@@ -87,6 +91,25 @@ internal sealed class Readmission(RaftKvOptions options, ClientClock clock, ILog
             warnedAt = clock.GetTimestamp();
             NodeLog.StillSearching(logger, self.Name, string.Join(',', addresses), state);
         }
+    }
+
+    /// <summary>Ends a founder whose cluster turns out to exist. Members that have been replaced since the founding never dial it.</summary>
+    public async Task WatchFounderAsync(OpenNode node, CancellationToken cancellationToken)
+    {
+        var self = options.Members.Single(m => m.Name == options.NodeName);
+        var request = JoinRequest.ForSearch(new(self.Name, self.Address), node.Own.Current.Incarnation);
+        while (IsWaiting())
+        {
+            await clock.DelayAsync(FounderPause, cancellationToken).ConfigureAwait(false);
+            var questions = options.Members.Where(m => m != self && IsWaiting())
+                .Select(m => ClusterJoin.TrySendRequestAsync(m.Address, request, options.ElectionTimeout, node.Security, cancellationToken));
+            var answers = await Task.WhenAll(questions).ConfigureAwait(false);
+            if (IsWaiting() && !answers.Any(a => a is { IsFounder: true })
+                && answers.Any(a => a is { HasNoLeader: false } && HasPlaceFor(self.Name, a)))
+                node.Runtime.Fail("its cluster exists already, and its next start asks to join it");
+        }
+
+        bool IsWaiting() => !node.Own.Current.IsFinal && !node.Runtime.Failure.IsCompleted;
     }
 
     /// <summary>Returns the reason why no member can be asked for a place now; null if one can.</summary>

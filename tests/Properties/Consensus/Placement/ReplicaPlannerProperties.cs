@@ -206,6 +206,14 @@ public class ReplicaPlannerProperties
     });
 
     [Fact]
+    public void No_group_is_awaited_while_moves_to_a_dead_node_hold_all_places()
+    {
+        var map = ReplicaPlanner.Next(GroupMap.CreateFirst(8, 3).WithReplicationFactor(5), Nodes(5));
+        Assert.Equal(8, ReplicaPlanner.FindGroupsBecomingSafer(map, Nodes(5)).Count);
+        Assert.Empty(ReplicaPlanner.FindGroupsBecomingSafer(map, [.. Nodes(4), new(5, IsDraining: false, IsConnected: false)]));
+    }
+
+    [Fact]
     public void Groups_without_a_majority_keep_their_plans_and_delay_no_repair()
     {
         var stalled = Enumerable.Range(1, ReplicaPlanner.MaxMovingGroups).Select(g => DataGroup.New((uint)g, 1, [1, 4, 5]).MoveTo([1, 2, 5]));
