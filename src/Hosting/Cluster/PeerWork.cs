@@ -1,3 +1,5 @@
+using System.Net.Sockets;
+using System.Text.Json;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Raft;
 using RaftKv.Hosting.Node;
@@ -7,12 +9,15 @@ namespace RaftKv.Hosting.Cluster;
 
 /// <summary>Keeps a stopping node in its groups while other instances have work, and a group would have no majority without it.</summary>
 /// <remarks>
-/// Invariant: of nodes that stop at about the same time, enough stay. Each says that it is leaving before it asks the others, and counts no
-/// leaving or silent one: <c>ClusterStopTests</c>.
+/// Invariant: of nodes that stop at about the same time, enough stay. Each says that it is leaving before it asks the others, and counts on no
+/// stopping or silent one: <c>ClusterStopTests</c>.
 /// Invariant: a node whose groups keep their majorities leaves at once: <c>ClusterStopTests</c>.
 /// </remarks>
 internal static class PeerWork
 {
+    /// <summary>A node answers only two such questions at a time, and gives the others an empty answer.</summary>
+    private const int Attempts = 3;
+
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Returns when no peer needs this node.</summary>
@@ -29,13 +34,25 @@ internal static class PeerWork
             await ClientClock.Of(runtime).DelayAsync(PollInterval, cancellationToken).ConfigureAwait(false);
         }
 
-        async Task<InstanceWork> AskAsync(string address) =>
-            await ClusterJoin.TrySendRequestAsync(address, request, electionTimeout, node.Security, cancellationToken).ConfigureAwait(false) switch
+        async Task<InstanceWork> AskAsync(string address)
+        {
+            try
             {
-                null => InstanceWork.Leaving,
-                { IsFinishingJobs: true } => InstanceWork.Finishing,
-                var answer => answer.Work,
-            };
+                for (var attempt = 0; attempt < Attempts; attempt++)
+                {
+                    var sending = ClusterJoin.SendRequestAsync(address, request, electionTimeout, node.Security, cancellationToken);
+                    if (await sending.ConfigureAwait(false) is { } answer)
+                        return answer.IsFinishingJobs ? InstanceWork.Finishing : answer.Work;
+                    await ClientClock.Of(runtime).DelayAsync(ClientClock.Jitter(PollInterval), cancellationToken).ConfigureAwait(false);
+                }
+            }
+            catch (Exception e) when (e is IOException or SocketException or JsonException)
+            {
+                // The peer has gone.
+            }
+
+            return InstanceWork.Leaving;
+        }
     }
 
     private static bool IsNeeded(NodeRuntime runtime, ulong self, Dictionary<ulong, InstanceWork> peers)
@@ -48,6 +65,8 @@ internal static class PeerWork
             .Append([.. runtime.Meta.Configuration.Voters.Select(ReplicaId.NodeOf)])
             .Any(voters => voters.Contains(self) && (isFinishing || voters.Count > 1)
                 && 2 * voters.Count(n => n == self || peers.ContainsKey(n)) > voters.Count
-                && 2 * voters.Count(n => peers.GetValueOrDefault(n, InstanceWork.Leaving) != InstanceWork.Leaving) <= voters.Count);
+                && 2 * voters.Count(RunsOn) <= voters.Count);
+
+        bool RunsOn(ulong peer) => peers.GetValueOrDefault(peer, InstanceWork.Leaving) is InstanceWork.Idle or InstanceWork.HasJobs;
     }
 }

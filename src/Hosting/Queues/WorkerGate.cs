@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using RaftKv.Engine;
 
 namespace RaftKv.Hosting.Collections;
 
@@ -15,6 +16,7 @@ internal sealed class WorkerGate
     private TaskCompletionSource? _empty;
     private int _entered;
     private int _jobs;
+    private long _jobEndedAt;
 
     // Several hosts can share the node of a test.
     private int _closers;
@@ -22,8 +24,9 @@ internal sealed class WorkerGate
     /// <summary>Is completed while the gate is open.</summary>
     public Task Opened => Volatile.Read(ref _opened)?.Task ?? Task.CompletedTask;
 
-    /// <summary>True while a handler runs, or its result is not stored yet. A worker that waits for a message does not count.</summary>
-    public bool HasJobs => Volatile.Read(ref _jobs) > 0;
+    /// <summary>True while a handler runs, until a second after its result is stored. So a flow of short jobs has no gaps.</summary>
+    public bool HasJobs => Volatile.Read(ref _jobs) > 0
+        || (Volatile.Read(ref _jobEndedAt) is not 0 and var at && Ambient.Time.GetElapsedTime(at) < TimeSpan.FromSeconds(1));
 
     /// <summary>Counts a job until <see cref="EndJobAfterAsync"/>.</summary>
     public void BeginJob() => Interlocked.Increment(ref _jobs);
@@ -32,6 +35,7 @@ internal sealed class WorkerGate
     public async Task EndJobAfterAsync(Task storing)
     {
         await storing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        Volatile.Write(ref _jobEndedAt, Ambient.Time.GetTimestamp());
         Interlocked.Decrement(ref _jobs);
     }
 

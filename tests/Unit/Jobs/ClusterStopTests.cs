@@ -45,6 +45,23 @@ public sealed class ClusterStopTests
     }
 
     [Fact]
+    public async Task An_instance_stays_for_a_flow_of_short_jobs()
+    {
+        var hosts = await StartAsync(hasJob: true);
+        _finish.SetResult();
+        await StopAsync(hosts[0]);
+        var (stop, queue) = (StopAsync(hosts[1], afterMs: 500), hosts[2].Services.GetRequiredService<Tenant>().Queue("jobs"));
+        for (var i = 0; i < 30; i++)
+        {
+            await queue.EnqueueAsync("job");
+            await Wait.SimulatedAsync(TimeSpan.FromMilliseconds(200), default);
+        }
+
+        Assert.InRange(await stop, TimeSpan.FromSeconds(5), TimeSpan.FromSeconds(12));
+        await StopAsync(hosts[2]);
+    }
+
+    [Fact]
     public async Task Workers_that_only_wait_keep_no_instance()
     {
         var hosts = await StartAsync(hasJob: true);

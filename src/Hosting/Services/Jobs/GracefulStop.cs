@@ -23,7 +23,6 @@ internal sealed class GracefulStop(ClientContext context, StopBudget budget) : I
 
     private readonly Lock _gate = new();
     private readonly CancellationSignal _resume = new(context.Logger, context.Clock), _overtime = new(context.Logger, context.Clock);
-    private Task _idle = Task.CompletedTask;
     private Task? _grace, _drain;
     private long _beganAt;
 
@@ -67,9 +66,16 @@ internal sealed class GracefulStop(ClientContext context, StopBudget budget) : I
     public async Task StoppedAsync(CancellationToken cancellationToken)
     {
         await AwaitGraceAsync(cancellationToken).ConfigureAwait(false);
-        // The host has not waited for the cancelled handlers, which still have to return their messages.
+        // The deadline of a token is unknown, so any step can use it up.
+        using var onTimeout = cancellationToken.Register(() => _overtime.CancelAfter(StopBudget.Overtime));
         if (cancellationToken.IsCancellationRequested)
-            await _idle.WaitAsync(_overtime.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        {
+            // The host has not waited for the cancelled handlers, and the workers may have gone on since the grace time.
+            var workers = NodeQueues.Of(context).Workers;
+            await workers.CloseAsync().WaitAsync(_overtime.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            workers.Open();
+        }
+
         if (Node is { } node)
         {
             var left = budget.Stay - context.Clock.GetElapsedTime(_beganAt);
@@ -97,13 +103,11 @@ internal sealed class GracefulStop(ClientContext context, StopBudget budget) : I
     {
         _beganAt = context.Clock.GetTimestamp();
         Node?.AnnounceStop();
-        // The deadline of a token is unknown, so any step can use it up.
-        stop.Register(() => _overtime.CancelAfter(StopBudget.Overtime));
         if (stop.IsCancellationRequested)
             return;
         var workers = NodeQueues.Of(context).Workers;
-        _idle = workers.CloseAsync();
+        var idle = workers.CloseAsync();
         _resume.Token.Register(workers.Open);
-        await _idle.WaitAsync(budget.Grace, context.Clock, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await idle.WaitAsync(budget.Grace, context.Clock, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 }

@@ -91,6 +91,10 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
                 // A failed write to standard output does not stop the node.
                 LogReadyLineFailed(loggers.CreateLogger<HostRun>(), e.Message);
             }
+            catch (OperationCanceledException) when (signals.Token.IsCancellationRequested && started[0].DescribeReadiness().IsServing)
+            {
+                // A node that has joined has clients before it is ready, so it drains.
+            }
 
             held?.Release();
             var failed = await WaitAsync(started, signals.Token);
