@@ -45,7 +45,7 @@ public sealed class GroupView(uint group, StateMachine? machine)
     private bool _wasRead;
     private long _work;
     private long _reads;
-    private long _scannedBytes;
+    private long _readBytes;
     private long _bytes;
     private ulong _countBytesAt;
 
@@ -171,7 +171,7 @@ public sealed class GroupView(uint group, StateMachine? machine)
     /// Work of this node for the group since it started: the bytes that requests and entries have read and written,
     /// with <see cref="RequestCost"/> for each. Approximate.
     /// </summary>
-    public long Work => Volatile.Read(ref _work) + Volatile.Read(ref _scannedBytes) + (Reads * RequestCost);
+    public long Work => Volatile.Read(ref _work) + Volatile.Read(ref _readBytes) + (Reads * RequestCost);
 
     /// <summary>The part of <see cref="Work"/> that clients cause, by partition.</summary>
     internal PartitionWork PartitionWork { get; } = new();
@@ -199,6 +199,16 @@ public sealed class GroupView(uint group, StateMachine? machine)
             Volatile.Write(ref _wasRead, true);
     }
 
+    /// <summary>Adds the length of a result, if <see cref="CountRead"/> has counted its read.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private void CountResult(uint partition, ReadOnlySpan<byte> key, long bytes)
+    {
+        if (s_reads % CountedReads != 0)
+            return;
+        Volatile.Write(ref _readBytes, _readBytes + (CountedReads * bytes));
+        PartitionWork.AddRead(partition, key, CountedReads * bytes);
+    }
+
     /// <summary>
     /// Reads a user key if the lease holds and the record is in memory or in the system's page cache. Linearizable. See
     /// <see cref="IOperationExecutor.TryReadLocal"/>.
@@ -222,6 +232,7 @@ public sealed class GroupView(uint group, StateMachine? machine)
             return false;
         }
 
+        CountResult(partition, key, value.Length - length);
         // Checked after the read: if the group has left this node meanwhile, its state is deleted.
         if (LeaseUntil != long.MinValue)
             return true;
@@ -253,9 +264,7 @@ public sealed class GroupView(uint group, StateMachine? machine)
     {
         if (!TryBeginLocalRead(partition, [], now) || !Machine.Reader.TryScan(partition, command, result))
             return false;
-        Volatile.Write(ref _scannedBytes, _scannedBytes + result.Length);
-        if (s_reads % CountedReads == 0)
-            PartitionWork.AddRead(partition, [], CountedReads * (long)result.Length);
+        CountResult(partition, [], result.Length);
         return LeaseUntil != long.MinValue;
     }
 
