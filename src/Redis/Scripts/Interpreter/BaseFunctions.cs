@@ -6,6 +6,8 @@ namespace RaftKv.Redis.Scripts.Interpreter;
 /// <summary>The global functions of Lua 5.1.</summary>
 internal static class BaseFunctions
 {
+    private const int MaxHandlerCalls = 200;
+
     private static readonly LuaFunction Next = NativeFunction.Create("next", call =>
         call.Table(0).TryGetNext(call[1], out var pair) ? call.Return(pair.Key, pair.Value) : call.Return(LuaValue.Nil));
 
@@ -78,9 +80,9 @@ internal static class BaseFunctions
     {
         if (value.Type == LuaValueType.String)
             return LuaGlobals.StringMetatableView;
-        if (!value.TryRead(out LuaTable table) || table.Metatable is null)
+        if (!value.TryRead(out LuaTable table) || Metatables.Of(table) is not { } metatable)
             return LuaValue.Nil;
-        return ReadOnlyTable.ContentsOf(table) is null ? value.Metamethod("__metatable") ?? table.Metatable : LuaGlobals.EmptyView;
+        return ReadOnlyTable.ContentsOf(table) is null ? value.Metamethod("__metatable") ?? metatable : LuaGlobals.EmptyView;
     }
 
     private static int SetMetatable(NativeCall call)
@@ -90,7 +92,7 @@ internal static class BaseFunctions
             throw call.BadArgument(1, "nil or table expected");
         if (call[0].Metamethod("__metatable").HasValue)
             throw call.Run.Error("cannot change a protected metatable");
-        table.Metatable = metatable;
+        Metatables.Set(call.Run, table, metatable);
         return call.Return(table);
     }
 
@@ -99,9 +101,12 @@ internal static class BaseFunctions
         call.Any(0);
         if (await call.Run.TryCallAsync(call.Base) is not { ErrorObject: var error })
             return ReturnSuccess(call);
+        if (!error.TryRead(out LuaTable table))
+            return call.Return(false, error);
 
-        // Redis 7 gives pcall the text of an error reply, and xpcall the table.
-        return call.Return(false, error.TryRead(out LuaTable table) && table["err"].IsText() ? table["err"] : error);
+        // Redis 7 gives pcall the text of an error reply, and xpcall the table. Behind another table, it leaves the field that it has read.
+        var text = await Metamethods.GetAsync(call.Run, table, "err");
+        return text.IsText() ? call.Return(false, text) : call.Return(false, error, text);
     }
 
     private static async ValueTask<int> CallWithHandlerAsync(NativeCall call)
@@ -110,19 +115,22 @@ internal static class BaseFunctions
         stack.PopUntil(call.Base + 1);
         if (await call.Run.TryCallAsync(call.Base) is not { } error)
             return ReturnSuccess(call);
-        stack.PushRange(handler, error.ErrorObject);
-        if (await call.Run.TryCallAsync(call.Base) is not null)
-            return call.Return(false, "error in error handling");
-        return call.Return(false, stack.Count > call.Base ? stack[call.Base] : default);
+
+        // The handler also gets its own errors. In Redis, the limit of nested calls ends that.
+        for (var i = 0; i < MaxHandlerCalls; i++)
+        {
+            stack.PushRange(handler, error.ErrorObject);
+            if (await call.Run.TryCallAsync(call.Base) is not { } next)
+                return call.Return(false, stack.Count > call.Base ? stack[call.Base] : default);
+            error = next;
+        }
+        return call.Return(false, "error in error handling");
     }
 
     private static int ReturnSuccess(NativeCall call)
     {
-        call.Run.State.Stack.Push(default);
-        var results = call.Run.State.Stack.AsSpan()[call.Base..];
-        results[..^1].CopyTo(results[1..]);
-        results[0] = true;
-        return call.Return(results);
+        call.Prepend(true);
+        return call.ReturnStack();
     }
 
     private static int LoadString(NativeCall call)

@@ -5,11 +5,11 @@ namespace RaftKv.Redis.Scripts.Interpreter;
 
 /// <summary>
 /// Replaces the instructions that LuaCSharp runs without a bound, or unlike Lua 5.1, with calls of <see cref="LuaOperators"/>.
-/// The instruction set is that of Lua 5.2. ScriptLanguageTests and ScriptLimitTests have a case for each replacement.
+/// The instruction set is that of Lua 5.2. The tests of the folder Interpreter have a case for each replacement.
 /// </summary>
 internal sealed class BytecodeRewriter
 {
-    // LuaCSharp moves the frame of a variadic metamethod down by one slot for each parameter beyond its two arguments, even out of the stack.
+    // LuaCSharp moves the frame of a variadic iterator down by one slot for each parameter beyond its two arguments, even out of the stack.
     // Further parameters are therefore passed as variable arguments.
     private const int MaxVariadicParameters = 2;
     private const int SpareRegisters = 3;
@@ -18,11 +18,9 @@ internal sealed class BytecodeRewriter
     private readonly List<Instruction> _code;
     private readonly List<LuaValue> _constants;
     private readonly int _movedParameters;
-    private readonly bool _hasEqualityMethod;
 
-    private BytecodeRewriter(Prototype source, bool hasEqualityMethod)
+    private BytecodeRewriter(Prototype source)
     {
-        _hasEqualityMethod = hasEqualityMethod;
         (_source, _code, _constants) = (source, new(source.Code.Length), [.. source.Constants]);
         _movedParameters = source.HasVariableArguments ? Math.Max(0, source.ParameterCount - MaxVariadicParameters) : 0;
     }
@@ -30,14 +28,17 @@ internal sealed class BytecodeRewriter
     /// <summary>The first register that the original code does not use.</summary>
     private int Spare => _source.MaxStackSize;
 
-    /// <param name="hasEqualityMethod">True if the script mentions <c>__eq</c>. Other scripts keep the faster comparison.</param>
     /// <exception cref="FormatException">A function is too large.</exception>
-    public static Prototype Rewrite(Prototype source, bool hasEqualityMethod) => new BytecodeRewriter(source, hasEqualityMethod).Build();
+    public static Prototype Rewrite(Prototype source) => new BytecodeRewriter(source).Build();
 
     private Prototype Build()
     {
         if (_movedParameters > 0)
             Emit(OpCode.VarArg, MaxVariadicParameters, _movedParameters + 1);
+
+        // LuaCSharp leaves omitted parameters above the top of the stack, where it puts the call of a metamethod. A move raises the top.
+        if (_source is { HasVariableArguments: false, ParameterCount: > 0 })
+            Emit(OpCode.Move, _source.ParameterCount - 1, _source.ParameterCount - 1);
         var old = _source.Code;
         var starts = new int[old.Length + 1];
         for (var i = 0; i < old.Length; i++)
@@ -59,10 +60,8 @@ internal sealed class BytecodeRewriter
         var locals = _source.LocalVariables.ToArray();
         foreach (ref var local in locals.AsSpan())
             (local.StartPc, local.EndPc) = (starts[local.StartPc], starts[local.EndPc]);
-        var children = Array.ConvertAll(_source.ChildPrototypes.ToArray(), child => Rewrite(child, _hasEqualityMethod));
-
-        // After an __index function has waited, the interpreter reads the register with the number of the table's upvalue, unchecked.
-        var registers = Spare + SpareRegisters + _source.UpValues.Length;
+        var children = Array.ConvertAll(_source.ChildPrototypes.ToArray(), Rewrite);
+        var registers = Spare + SpareRegisters;
         return new(_source.ChunkName, _source.LineDefined, _source.LastLineDefined, _source.ParameterCount - _movedParameters, registers,
             _source.HasVariableArguments, [.. _constants], [.. _code], children, lines, locals, _source.UpValues.ToArray());
     }
@@ -75,7 +74,8 @@ internal sealed class BytecodeRewriter
             case OpCode.Concat:
                 Emit(OpCode.Move, c + 1, b);
                 Call(LuaOperators.Concat, b, c - b + 1, 1);
-                Emit(OpCode.Move, a, b);
+                if (a != b)
+                    Emit(OpCode.Move, a, b);
                 break;
             case OpCode.Len:
                 Emit(OpCode.Move, Spare + 1, b);
@@ -93,17 +93,19 @@ internal sealed class BytecodeRewriter
                 Emit(OpCode.Move, Spare + 1, a);
                 Call(LuaOperators.FitList, Spare, 1, 0);
                 break;
-            case OpCode.SetTable or OpCode.SetTabUp when !IsStringConstant(b):
-                Emit(instruction.OpCode == OpCode.SetTable ? OpCode.Move : OpCode.GetUpVal, Spare + 1, a);
-                CopyOperand(Spare + 2, b);
-                Call(LuaOperators.ReserveSlot, Spare, 2, 0);
-                _code.Add(instruction);
+            case OpCode.GetTabUp when !IsGlobals(b):
+                // The original overwrites a second register if __index waits, and its error describes another upvalue.
+                Emit(OpCode.GetUpVal, Spare, b);
+                Emit(OpCode.GetTable, a, Spare, c);
                 break;
-            case OpCode.Eq when _hasEqualityMethod:
-                CopyOperand(Spare + 1, b);
-                CopyOperand(Spare + 2, c);
-                Call(LuaOperators.Equal, Spare, 2, 1);
-                Emit(OpCode.Test, Spare, 0, a);
+            case OpCode.SetTabUp when !IsGlobals(a):
+                ReserveSlot(OpCode.GetUpVal, a, b);
+                Emit(OpCode.GetUpVal, Spare, a);
+                Emit(OpCode.SetTable, Spare, b, c);
+                break;
+            case OpCode.SetTable:
+                ReserveSlot(OpCode.Move, a, b);
+                _code.Add(instruction);
                 break;
             case OpCode.VarArg:
                 // A single value can go to a local variable, and a call there would overwrite the later ones.
@@ -114,7 +116,7 @@ internal sealed class BytecodeRewriter
                     Emit(OpCode.Move, a, target);
                 break;
             case OpCode.Self:
-                // The original loses the object if an __index function supplies the method.
+                // The original loses the object if __index waits.
                 Emit(OpCode.Move, a + 1, b);
                 Emit(OpCode.GetTable, a, a + 1, c);
                 break;
@@ -128,8 +130,16 @@ internal sealed class BytecodeRewriter
         }
     }
 
-    private bool IsStringConstant(int operand) =>
-        Instruction.IsConstant(operand) && _constants[Instruction.ConstantIndex(operand)].Type == LuaValueType.String;
+    private bool IsGlobals(int upValue) => _source.UpValues[upValue].Name == "_ENV";
+
+    private void ReserveSlot(OpCode load, int table, int key)
+    {
+        if (Instruction.IsConstant(key) && _constants[Instruction.ConstantIndex(key)].Type == LuaValueType.String)
+            return;
+        Emit(load, Spare + 1, table);
+        CopyOperand(Spare + 2, key);
+        Call(LuaOperators.ReserveSlot, Spare, 2, 0);
+    }
 
     private void CopyOperand(int register, int operand) => _code.Add(Instruction.IsConstant(operand)
         ? Instruction.LoadK((byte)register, (uint)Instruction.ConstantIndex(operand))

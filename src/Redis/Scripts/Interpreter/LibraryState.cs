@@ -19,5 +19,8 @@ internal sealed class LibraryState
 
     public JsonSettings Json => field ??= new();
 
+    /// <summary>The metatable that the script has given to each table.</summary>
+    public Dictionary<LuaTable, LuaTable> Metatables => field ??= [];
+
     public Dictionary<string, LuaPattern> Patterns => field ??= [];
 }

@@ -17,7 +17,12 @@ internal static class LuaCompiler
         {
             if (source.Length > CompiledScript.MaxSourceBytes)
                 throw new FormatException($"the script is longer than {CompiledScript.MaxSourceBytes} bytes");
-            return BytecodeRewriter.Rewrite(Parse(LuaSource.Translate(source), clock), source.Contains("__eq", StringComparison.Ordinal));
+            var text = LuaSource.Translate(source);
+            var repaired = SourceRepairer.Repair(text);
+
+            // The parser explains an invalid source. A source that only the parser accepts must not run without the repairs.
+            var code = Parse((repaired ?? text).ToCharArray(), clock);
+            return repaired is null ? throw new FormatException("the script is not valid Lua 5.1") : BytecodeRewriter.Rewrite(code);
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {

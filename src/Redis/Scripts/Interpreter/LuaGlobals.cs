@@ -9,7 +9,7 @@ internal static class LuaGlobals
 
     public static LuaTable Table { get; } = Create();
 
-    public static LuaTable StringMetatable { get; } = new() { ["__index"] = Strings.Contents };
+    public static LuaTable StringMetatable { get; } = Metamethods.CreateForStrings(Strings.Contents);
 
     /// <summary>The result of <c>getmetatable</c> for a string.</summary>
     public static LuaTable StringMetatableView { get; } = new ReadOnlyTable().With("__index", Strings.View).View;

@@ -21,16 +21,11 @@ internal static class LuaOperators
         : call[0].TryRead(out LuaTable table) ? table.Length()
         : throw call.Run.Error($"attempt to get length of a {call[0].TypeName()} value")));
 
-    /// <summary>The operator <c>==</c>. That of LuaCSharp calls <c>__eq</c> even to compare a table with nil.</summary>
-    public static readonly LuaFunction Equal = NativeFunction.CreateWaiting("==", async call => call.Return(call[0] == call[1]
-        || (call[0].Metamethod("__eq") is { } method && method == call[1].Metamethod("__eq")
-            && (await call.Run.CallAsync(method, call[0], call[1])).ToBoolean())));
-
     /// <summary>The operator <c>%</c>. That of LuaCSharp gives other results for fractions and for numbers above 2^53, and can give -0.</summary>
     public static readonly LuaFunction Modulo = NativeFunction.CreateWaiting("%", call =>
         call[0].AsNumber(call.Run.Budget) is { } a && call[1].AsNumber(call.Run.Budget) is { } b
             ? new(call.Return(a - (Math.Floor(a / b) * b)))
-            : CallModuloMethodAsync(call));
+            : Metamethods.CallArithmeticAsync(call, "__mod"));
 
     /// <summary>Follows <c>{...}</c> and <c>{f()}</c>. With spare slots, <c>#</c> and <c>unpack</c> would miss the values after a nil.</summary>
     public static readonly LuaFunction FitList = NativeFunction.Create("{}", call =>
@@ -48,13 +43,8 @@ internal static class LuaOperators
     /// <summary>Precedes an assignment to a table. Each of <c>t[9]</c>, <c>t[17]</c>, <c>t[33]</c> and so on doubles the table.</summary>
     public static readonly LuaFunction ReserveSlot = NativeFunction.Create("[]", call =>
     {
-        const int MaxChain = 100;
-        var target = call[0];
-        for (var i = 0; i < MaxChain && target.TryRead(out LuaTable table); i++)
-        {
-            call.Run.Budget.Reserve(table.GrowthFor(call[1]));
-            target = table.Metatable?["__newindex"] ?? default;
-        }
+        if (call[0].TryRead(out LuaTable table))
+            call.Run.Budget.Reserve(table.GrowthFor(call.Has(1) ? call[1] : throw call.Run.Error("table index is nil")));
         return call.Return();
     });
 
@@ -66,14 +56,6 @@ internal static class LuaOperators
         call.Run.ReserveResults(count);
         return call.Return(call.Run.State.Stack.AsSpan().Slice(caller.Base - count, count));
     });
-
-    private static async ValueTask<int> CallModuloMethodAsync(NativeCall call)
-    {
-        var culprit = call[call[0].AsNumber(call.Run.Budget) is null ? 0 : 1];
-        if ((call[0].Metamethod("__mod") ?? call[1].Metamethod("__mod")) is not { } method)
-            throw call.Run.Error($"attempt to perform arithmetic on a {culprit.TypeName()} value");
-        return call.Return(await call.Run.CallAsync(method, call[0], call[1]));
-    }
 
     private static string? Join(ScriptRun run, Span<LuaValue> operands)
     {

@@ -40,11 +40,6 @@ internal static class LuaValues
     public static string Describe(this LuaValue value) => value.AsText()
         ?? (value.Type is LuaValueType.Nil or LuaValueType.Boolean ? value.ToString() : $"{value.TypeName()}: 0x{value.GetHashCode():x8}");
 
-    public static LuaValue? Metamethod(this LuaValue value, string name) =>
-        value.TryRead(out LuaTable table) && table.Metatable is { } metatable && metatable.TryGetValue(name, out var method)
-            ? method
-            : default(LuaValue?);
-
     /// <summary>Shortens a script's text for a message, and replaces all but printable ASCII.</summary>
     public static string Printable(string text) => new([.. text.Take(MaxPrintable).Select(c => c is >= ' ' and <= '~' ? c : '?')]);
 

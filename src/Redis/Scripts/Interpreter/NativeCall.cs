@@ -40,6 +40,18 @@ internal readonly struct NativeCall(ScriptRun run, LuaFunctionExecutionContext c
     public LuaTable WritableTable(int index) =>
         Table(index) is var table && this[index] == table ? table : throw run.Error(ReadOnlyTable.Refusal, level: 0);
 
+    /// <summary>Inserts a value at <see cref="Base"/>, and moves the rest of the stack up.</summary>
+    public void Prepend(LuaValue value)
+    {
+        context.State.Stack.Push(default);
+        var values = context.State.Stack.AsSpan()[Base..];
+        values[..^1].CopyTo(values[1..]);
+        values[0] = value;
+    }
+
+    /// <summary>Returns the values from <see cref="Base"/> to the top of the stack.</summary>
+    public int ReturnStack() => context.Return(context.State.Stack.AsSpan()[Base..]);
+
     public int Return() => context.Return();
 
     public int Return(LuaValue value) => context.Return(value);

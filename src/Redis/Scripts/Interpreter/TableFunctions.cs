@@ -115,12 +115,10 @@ internal static class TableFunctions
     {
         if (!comparison.IsNil())
             return run.CallAsync(comparison, a, b);
-        if (a.Type != b.Type)
-            throw run.Error($"attempt to compare {a.TypeName()} with {b.TypeName()}", level: 0);
-        if (a.Type == LuaValueType.Number)
+        if (a.Type == LuaValueType.Number && b.Type == LuaValueType.Number)
             return new(a.Read<double>() < b.Read<double>());
-        if (!a.TryRead(out string text))
-            return run.CallAsync(a.Metamethod("__lt") ?? throw run.Error($"attempt to compare two {a.TypeName()} values", level: 0), a, b);
+        if (a.Type != b.Type || !a.TryRead(out string text))
+            return Metamethods.IsLessAsync(run, a, b);
         run.Budget.Spend(text.Length);
         return new(string.CompareOrdinal(text, b.Read<string>()) < 0);
     }

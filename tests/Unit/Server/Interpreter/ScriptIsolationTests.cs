@@ -17,6 +17,7 @@ public sealed class ScriptIsolationTests
     [InlineData("select(2, pairs(bit)).band = 1")]
     [InlineData("table.insert(string, 1)")]
     [InlineData("setmetatable({}, {__newindex = table}).insert = 1")]
+    [InlineData("setmetatable({}, {__index = _G}).math.pi = 3")]
     [InlineData("loadstring('x = 1')()")]
     public async Task A_shared_table_cannot_be_changed(string source) =>
         Assert.Contains(ReadOnlyTable.Refusal, await new FakeScriptHost().RunAsync(source), StringComparison.Ordinal);

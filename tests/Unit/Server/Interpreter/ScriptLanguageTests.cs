@@ -71,7 +71,7 @@ public sealed class ScriptLanguageTests
     [InlineData("local r = {pcall(function() return nil, 'why' end)} r[#r + 1] = 4 return {select(3, unpack(r))}", "*2|$3|why|:4")]
     [InlineData("local n = 0 for i = 1, 500 do n = n + tonumber(redis.sha1hex(i):sub(1, 16), 16) % 65536 end return n", ":15889928")]
     [InlineData("return {tonumber(redis.sha1hex('a'), 16) == 2 ^ 64, tonumber('-1', 16) == 2 ^ 64, tonumber('-0x10')}", "*3|:1|:1|:-16")]
-    public Task The_language_works_as_in_Redis(string source, string reply) => AssertReplyAsync(source, reply);
+    public Task The_language_works_as_in_Redis(string source, string reply) => ScriptAssert.ReplyAsync(source, reply);
 
     [Theory]
     [InlineData("return {redis.error_reply('x'), redis.error_reply('-MY x'), redis.error_reply(''), redis.status_reply('A b'), "
@@ -108,7 +108,7 @@ public sealed class ScriptLanguageTests
     [InlineData("return {bit.band(0xff, 0x0f), bit.bnot(0), bit.lshift(1, 31), bit.rshift(-1, 28), bit.arshift(-16, 2), bit.ror(1, 1), "
         + "bit.bswap(1), bit.tohex(255, -4), bit.tobit(2 ^ 40 + 1)}",
         "*9|:15|:-1|:-2147483648|:15|:-4|:-2147483648|:16777216|$4|00FF|:1")]
-    public Task The_libraries_work_as_in_Redis(string source, string reply) => AssertReplyAsync(source, reply);
+    public Task The_libraries_work_as_in_Redis(string source, string reply) => ScriptAssert.ReplyAsync(source, reply);
 
     [Theory]
     [InlineData("return cjson.encode({1, 0.5, 1e15, 'a/\"\\1\\127\\200', {}, {a = cjson.null}, {[3] = true}, {[1.5] = false}})",
@@ -122,7 +122,7 @@ public sealed class ScriptLanguageTests
     [InlineData("return {cmsgpack.unpack(cmsgpack.pack(-1, 200, -200, 70000, 2 ^ 40, -2 ^ 40, ('x'):rep(32), {1, {2}}))}",
         "*8|:-1|:200|:-200|:70000|:1099511627776|:-1099511627776|$32|xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx|*2|:1|*1|:2")]
     [InlineData("return cjson.encode({[1700000000000] = 1})", "$19|{\"1700000000000\":1}")]
-    public Task JSON_and_MessagePack_work_as_in_Redis(string source, string reply) => AssertReplyAsync(source, reply);
+    public Task JSON_and_MessagePack_work_as_in_Redis(string source, string reply) => ScriptAssert.ReplyAsync(source, reply);
 
     [Theory]
     [InlineData("return {1e30, 0/0, print == nil}",
@@ -151,7 +151,7 @@ public sealed class ScriptLanguageTests
     [InlineData("cjson.decode('nope')", "-ERR user_script:1: Expected value but found invalid token at character 1 script: SHA, on @user_script:1.")]
     [InlineData("return cmsgpack.unpack('\\221\\255\\255\\255\\255')", "-ERR user_script:1: Missing bytes in input. script: SHA, on @user_script:1.")]
     [InlineData("return unpack({}, 1, 1e9)", "-ERR user_script:1: too many results to unpack script: SHA, on @user_script:1.")]
-    public Task An_error_has_the_text_of_Redis(string source, string reply) => AssertReplyAsync(source, reply);
+    public Task An_error_has_the_text_of_Redis(string source, string reply) => ScriptAssert.ReplyAsync(source, reply);
 
     [Theory]
     [InlineData("%1|$1|a|,1.5", "*2|$1|a|$3|1.5")]
@@ -198,13 +198,4 @@ public sealed class ScriptLanguageTests
     [InlineData("end", "<eof> expected near 'end'")]
     public async Task An_invalid_source_is_explained(string source, string error) =>
         Assert.EndsWith(error, await new FakeScriptHost().RunAsync(source), StringComparison.Ordinal);
-
-    private static async Task AssertReplyAsync(string source, string reply)
-    {
-        Assert.Equal(reply, await new FakeScriptHost().RunAsync(source));
-
-        // A long string makes the interpreter check its clock after each instruction, and this clock ends the turn at each check.
-        var interrupted = new FakeScriptHost { Tick = TimeSpan.FromMilliseconds(1), Time = TimeSpan.MaxValue };
-        Assert.Equal(reply, await interrupted.RunAsync("string.rep('x', 2 ^ 20); " + source));
-    }
 }

@@ -27,6 +27,7 @@ public sealed class ScriptLimitTests
     [InlineData("local t = {} for i = 1, 1e9 do t[i] = i end")]
     [InlineData("local t = {} for i = 1, 1e9 do t[-i] = i end")]
     [InlineData("local t while true do t = {next = t} end")]
+    [InlineData("local m = {} while true do setmetatable({}, m) end")]
     [InlineData("local s = 'local t = {1}' for i = 3, 23 do s = s .. ' t[' .. 2 ^ i + 1 .. '] = 1' end loadstring(s)()")]
     [InlineData("local t = setmetatable({}, {__newindex = {1, 2}}) t[8] = 1 for i = 3, 23 do t[2 ^ i + 1] = 1 end")]
     [InlineData("local t, a = {}, ('x'):rep(1e6) for i = 1, 999 do t[i] = a end return table.concat(t)")]
@@ -56,10 +57,20 @@ public sealed class ScriptLimitTests
     [InlineData("local function f() ('a'):gsub('a', f) end f()")]
     [InlineData("local t = {} for i = 1, 5000 do t[i] = pcall end pcall(unpack(t))")]
     [InlineData("return setmetatable({}, {__index = function(t, k) return t[k] end}).x")]
+    [InlineData("setmetatable({}, {__call = function(t) t() end})()")]
     [InlineData("return tostring(setmetatable({}, {__tostring = tostring}))")]
     [InlineData("return setmetatable({}, {__concat = function(a, b) return a .. b end}) .. 1")]
     public Task Endless_recursion_ends_at_the_depth_limit(string source) =>
         AssertLimitAsync(new(), source, "-ERR Script exceeded its limit of nested calls");
+
+    [Theory]
+    [InlineData("('a'):gsub('a', function() f(n - 1) end)")]
+    [InlineData("return setmetatable({}, {__index = function() return f(n - 1) end}).x")]
+    public async Task An_error_behind_a_wait_passes_many_nested_calls(string step)
+    {
+        var source = $"local function f(n) if n == 0 then redis.call('ping') error('deep', 0) end; {step} end return {{pcall(f, 190)}}";
+        Assert.Equal("*2|$-1|$4|deep", await new FakeScriptHost().RunAsync(source));
+    }
 
     [Theory]
     [InlineData(10, ":1")]

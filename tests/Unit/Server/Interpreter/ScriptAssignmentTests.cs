@@ -1,0 +1,80 @@
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Server.Interpreter;
+
+/// <summary>When an assignment reads its tables and keys. The replies were recorded from Redis 7.0.</summary>
+public sealed class ScriptAssignmentTests
+{
+    [Fact]
+    public Task A_key_is_read_before_its_variable_is_assigned() => ScriptAssert.ReplyAsync("""
+        local t, n = {}, 1
+        t[n], n = 'a', n + 1
+        return {t[1], n}
+        """, "*2|$1|a|:2");
+
+    [Fact]
+    public Task A_table_is_read_before_its_variable_is_assigned() => ScriptAssert.ReplyAsync("""
+        local head = {}
+        local tail = head
+        for i = 1, 3 do local link = {i} tail.next, tail = link, link end
+        return head.next.next.next[1]
+        """, ":3");
+
+    [Fact]
+    public Task An_expression_that_is_only_a_variable_is_read_before_the_assignment_too() => ScriptAssert.ReplyAsync("""
+        local t, n = {}, 1
+        local old = t;
+        (nil or t).x, t, old[(true and (n))], n = 'a', {}, 'b', 9
+        return {old.x, old[1]}
+        """, "*2|$1|a|$1|b");
+
+    [Fact]
+    public Task Several_targets_can_use_the_assigned_variables() => ScriptAssert.ReplyAsync("""
+        local t, n = {}, 1
+        local old = t
+        t[n + 1], t[n], n, t = 'b', 'a', 9, {}
+        return {old, t}
+        """, "*2|*2|$1|a|$1|b|*0");
+
+    [Fact]
+    public Task A_table_in_an_upvalue_is_read_before_its_variable_is_assigned() => ScriptAssert.ReplyAsync("""
+        local t = {}
+        local old = t
+        local function f() local one = tonumber t.x, t = one('1'), {} end
+        f()
+        return {old.x, t.x or 0}
+        """, "*2|:1|:0");
+
+    [Fact]
+    public Task A_table_in_an_upvalue_is_read_before_the_call_that_replaces_it() => ScriptAssert.ReplyAsync("""
+        local t = {5}
+        local old = t
+        local function replace() t = {6} return 1 end
+        local function write() t.x = replace() end
+        local function read() return t[replace()] end
+        write()
+        t = old
+        return {old.x, read()}
+        """, "*2|:1|:5");
+
+    [Fact]
+    public Task A_variable_named_ENV_does_not_hide_the_globals() => ScriptAssert.ReplyAsync("""
+        local _ENV, _ENV_ = {type = 1}, 2
+        local t = {_ENV = 3}
+        return {type(_ENV), _ENV_, t._ENV}
+        """, "*3|$5|table|:2|:3");
+
+    [Fact]
+    public Task An_error_behind_a_repaired_assignment_keeps_its_line() => ScriptAssert.ReplyAsync("""
+        local t, n = {}, 1
+        t[n],
+        n = 1, 2
+        error('here')
+        """, "-ERR user_script:4: here script: SHA, on @user_script:4.");
+
+    [Fact]
+    public Task An_error_names_the_type_of_the_upvalue() => ScriptAssert.ReplyAsync("""
+        local a, b, c, up = 1, 2, 3
+        return select(2, pcall(function() return up.x end)):match('a nil value')
+        """, "$11|a nil value");
+}
