@@ -6,13 +6,22 @@ using Lua;
 namespace RaftKv.Redis.Scripts.Interpreter;
 
 /// <summary>Reads JSON as <c>cjson.decode</c> does, which also accepts any bytes in strings, hexadecimal numbers, NaN and infinity.</summary>
-internal sealed class JsonDecoder(ScriptRun run, string text)
+internal sealed class JsonDecoder(ScriptRun run, JsonSettings settings, string text)
 {
     private int _at;
 
     private ReadOnlySpan<char> Rest => text.AsSpan(_at);
 
-    public LuaValue ReadDocument()
+    /// <summary>Reads a document, which ends at its first zero byte.</summary>
+    public static LuaValue Read(ScriptRun run, JsonSettings settings, string text)
+    {
+        var end = text.IndexOf('\0');
+        if (end is 0 or 1 && text.Length > 1)
+            throw run.Error("JSON parser does not support UTF-16 or UTF-32");
+        return new JsonDecoder(run, settings, end < 0 ? text : run.Budget.NewText(text.AsSpan(0, end))).ReadDocument();
+    }
+
+    private LuaValue ReadDocument()
     {
         var value = ReadValue(1);
         SkipSpaces();
@@ -30,7 +39,7 @@ internal sealed class JsonDecoder(ScriptRun run, string text)
 
     private LuaTable ReadTable(int depth, bool isObject)
     {
-        if (depth > run.Libraries.Json.DecodeDepth || !RuntimeHelpers.TryEnsureSufficientExecutionStack())
+        if (depth > settings.DecodeDepth || !RuntimeHelpers.TryEnsureSufficientExecutionStack())
             throw run.Error($"Found too many nested data structures ({depth}) at character {_at}");
         var (table, end, count) = (new LuaTable(0, 0), isObject ? "}" : "]", 0);
         if (Skip(end))
@@ -54,7 +63,7 @@ internal sealed class JsonDecoder(ScriptRun run, string text)
             length++;
         var token = Rest[..length];
         var isStandard = token.TrimStart('-') is [>= '1' and <= '9', ..] or ['0'] or ['0', '.' or 'e' or 'E', ..];
-        if (token is ['.', ..] || !(isStandard || run.Libraries.Json.CanDecodeInvalidNumbers) || LuaNumbers.Parse(token) is not { } number)
+        if (token is ['.', ..] || !(isStandard || settings.CanDecodeInvalidNumbers) || LuaNumbers.Parse(token) is not { } number)
             throw Unexpected("value");
         _at += length;
         return number;

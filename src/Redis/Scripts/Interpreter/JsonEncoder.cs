@@ -4,14 +4,12 @@ using Lua;
 namespace RaftKv.Redis.Scripts.Interpreter;
 
 /// <summary>Writes JSON as <c>cjson.encode</c> does. Bytes above 127 pass unchanged, whether they are UTF-8 or not.</summary>
-internal sealed class JsonEncoder(ScriptRun run) : ValueEncoder(run)
+internal sealed class JsonEncoder(ScriptRun run, JsonSettings settings) : ValueEncoder(run)
 {
     /// <summary>The characters that have a short escape, and the letters of those escapes.</summary>
     public const string Escaped = "\"\\/\b\f\n\r\t", EscapeLetters = "\"\\/bfnrt";
 
     private static readonly SearchValues<char> Special = SearchValues.Create([.. Escaped, '\x7f', .. Enumerable.Range(0, 32).Select(c => (char)c)]);
-
-    private JsonSettings Settings => Run.Libraries.Json;
 
     protected override void WriteScalar(LuaValue value)
     {
@@ -27,10 +25,10 @@ internal sealed class JsonEncoder(ScriptRun run) : ValueEncoder(run)
 
     protected override IEnumerator<LuaValue> WriteTable(LuaTable table, int depth)
     {
-        if (depth > Settings.EncodeDepth)
+        if (depth > settings.EncodeDepth)
             throw Run.Error($"Cannot serialise, excessive nesting ({depth})");
         var (count, last) = Measure(table);
-        var (isObject, ratio, safe) = Settings.Sparse;
+        var (isObject, ratio, safe) = settings.Sparse;
         if (ratio > 0 && last > (long)count * ratio && last > safe)
             last = isObject ? null : throw Refusal(table, "excessively sparse array");
         if (last > 0)
@@ -59,8 +57,8 @@ internal sealed class JsonEncoder(ScriptRun run) : ValueEncoder(run)
     }
 
     private string Format(double number) =>
-        double.IsFinite(number) || Settings.InvalidNumbers == "on" ? double.IsNaN(number) ? "nan" : LuaNumbers.Format(number, Settings.Digits)
-        : Settings.InvalidNumbers == "null" ? "null"
+        double.IsFinite(number) || settings.InvalidNumbers == "on" ? double.IsNaN(number) ? "nan" : LuaNumbers.Format(number, settings.Digits)
+        : settings.InvalidNumbers == "null" ? "null"
         : throw Refusal(number, "must not be NaN or Inf");
 
     private void WriteString(ReadOnlySpan<char> text)

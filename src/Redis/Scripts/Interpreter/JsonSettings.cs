@@ -1,6 +1,6 @@
 namespace RaftKv.Redis.Scripts.Interpreter;
 
-/// <summary>The settings of <c>cjson</c> in one run.</summary>
+/// <summary>The settings of <c>cjson</c> in one run, or of one result of <c>cjson.new</c>.</summary>
 internal sealed class JsonSettings
 {
     public const int MaxDepth = 1000;

@@ -16,15 +16,16 @@ internal sealed class LuaPattern
     private readonly List<(int Open, int Close)> _captures;
     private readonly int[] _offsets;
     private readonly LuaValue[] _values;
+    private readonly string? _error;
     private string _text = "";
 
     private LuaPattern(ScriptRun run, string source)
     {
         IsAnchored = source.StartsWith('^');
-        var parser = new PatternParser(run, source, IsAnchored ? 1 : 0);
+        var parser = new PatternParser(run, source[..BeforeZero(source).Length], IsAnchored ? 1 : 0);
         parser.Parse();
         run.Budget.Spend(64 * source.Length);
-        (_run, _items, _captures) = (run, parser.Items, parser.Captures);
+        (_run, _items, _captures, _error) = (run, parser.Items, parser.Captures, parser.Error);
         (_offsets, _values) = (new int[_items.Count + 1], new LuaValue[Math.Max(1, _captures.Count)]);
     }
 
@@ -42,6 +43,9 @@ internal sealed class LuaPattern
             throw run.Error($"the pattern is longer than {MaxLength} bytes");
         return run.Libraries.Patterns.TryGetValue(source, out var pattern) ? pattern : run.Libraries.Patterns[source] = new(run, source);
     }
+
+    /// <summary>Returns the part of a pattern that Lua 5.1 reads. The class <c>%z</c> matches a zero byte.</summary>
+    public static ReadOnlySpan<char> BeforeZero(string source) => source.IndexOf('\0') is >= 0 and var end ? source.AsSpan(0, end) : source;
 
     /// <summary>Finds the first match at or after an offset.</summary>
     public async ValueTask<bool> SearchAsync(string text, int start)
@@ -68,12 +72,14 @@ internal sealed class LuaPattern
     public ReadOnlySpan<LuaValue> Captures()
     {
         for (var i = 0; i < _values.Length; i++)
-        {
-            var isPosition = HasCaptures && _captures[i].Open == _captures[i].Close;
-            _values[i] = isPosition ? _offsets[_captures[i].Open] + 1 : _run.Budget.NewText(TextOf(i + 1));
-        }
+            _values[i] = Capture(i);
         return _values;
     }
+
+    /// <summary>Returns one of <see cref="Captures"/>, counted from 0.</summary>
+    public LuaValue Capture(int index) => HasCaptures && _captures[index].Open == _captures[index].Close
+        ? _offsets[_captures[index].Open] + 1
+        : _run.Budget.NewText(TextOf(index + 1));
 
     /// <summary>Returns the text for <c>%0</c> to <c>%9</c>.</summary>
     public ReadOnlySpan<char> TextOf(int number)
@@ -81,6 +87,8 @@ internal sealed class LuaPattern
         if (number == 0 || (number == 1 && !HasCaptures))
             return _text.AsSpan(Start..End);
         var (open, close) = number <= _captures.Count ? _captures[number - 1] : throw _run.Error("invalid capture index");
+        if (close == PatternParser.Unfinished)
+            throw _run.Error("unfinished capture");
         return open == close ? LuaNumbers.Format(_offsets[open] + 1) : _text.AsSpan(_offsets[open].._offsets[close]);
     }
 
@@ -96,6 +104,8 @@ internal sealed class LuaPattern
                 return end > at || item.First == '*' ? end : NoMatch;
             case Kinds.Bytes when item.First != '-':
                 return Accepts(item, at) ? at + 1 : item.First == '?' ? at : NoMatch;
+            case Kinds.Repetition when _captures[item.First - 1] is var (open, close) && open == close:
+                return NoMatch;
             case Kinds.Repetition:
                 var captured = TextOf(item.First);
                 _run.Budget.Spend(captured.Length);
@@ -106,6 +116,8 @@ internal sealed class LuaPattern
                 return !item.Set![at > 0 ? _text[at - 1] : 0] && item.Set[at < _text.Length ? _text[at] : 0] ? at : NoMatch;
             case Kinds.End:
                 return at == _text.Length ? at : NoMatch;
+            case Kinds.Malformed:
+                throw _run.Error(_error!);
             default:
                 return at;
         }

@@ -12,7 +12,7 @@ internal static class PatternFunctions
     {
         var (text, sought) = (call.Text(0), call.Text(1));
         var start = StringFunctions.OffsetOf(text, call.Integer(2, 1));
-        if (call[3].ToBoolean() || sought.AsSpan().IndexOfAny(Special) < 0)
+        if (call[3].ToBoolean() || LuaPattern.BeforeZero(sought).IndexOfAny(Special) < 0)
         {
             var at = await IndexOfAsync(call.Run, text, sought, start);
             return at < 0 ? call.Return(LuaValue.Nil) : call.Return(at + 1, at + sought.Length);
@@ -65,8 +65,8 @@ internal static class PatternFunctions
                 Expand(template, pattern, output);
                 continue;
             }
-            var value = call[2].Type == LuaValueType.Table
-                ? await LookUpAsync(run, call[2], pattern.Captures()[0])
+            var value = call[2].TryRead(out LuaTable table)
+                ? await Metamethods.GetAsync(run, table, pattern.Capture(0))
                 : await run.CallAsync(call[2], pattern.Captures());
             output.Append(!value.ToBoolean()
                 ? text.AsSpan(start..end)
@@ -82,25 +82,14 @@ internal static class PatternFunctions
     {
         for (var i = 0; i < template.Length; i++)
         {
-            if (template[i] == '%' && i + 1 < template.Length && char.IsAsciiDigit(template[++i]))
-                output.Append(pattern.TextOf(template[i] - '0'));
+            // After a last '%', Lua 5.1 reads the zero byte that ends the template.
+            var isEscape = template[i] == '%';
+            var next = !isEscape ? template[i] : ++i < template.Length ? template[i] : '\0';
+            if (isEscape && char.IsAsciiDigit(next))
+                output.Append(pattern.TextOf(next - '0'));
             else
-                output.Append(template[i]);
+                output.Append(next);
         }
-    }
-
-    private static ValueTask<LuaValue> LookUpAsync(ScriptRun run, LuaValue target, LuaValue key)
-    {
-        for (var i = 0; i < 100 && target.TryRead(out LuaTable table); i++)
-        {
-            if (table.TryGetValue(key, out var value) || target.Metamethod("__index") is not { } fallback)
-                return new(value);
-            if (fallback.Type == LuaValueType.Function)
-                return run.CallAsync(fallback, target, key);
-            target = fallback;
-            run.Budget.Check();
-        }
-        throw run.Error("loop in gettable");
     }
 
     // A search can cost the product of both lengths, so it covers a window at a time.

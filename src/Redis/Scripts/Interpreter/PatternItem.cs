@@ -14,5 +14,6 @@ internal readonly record struct PatternItem(PatternItem.Kinds Kind, bool[]? Set 
         Balance,
         Frontier,
         End,
+        Malformed,
     }
 }

@@ -5,7 +5,10 @@ namespace RaftKv.Redis.Scripts.Interpreter;
 /// <summary>Splits a pattern of Lua 5.1, without its anchor, into items.</summary>
 internal sealed class PatternParser(ScriptRun run, string source, int start)
 {
-    private const int MaxCaptures = 32, Unfinished = -1;
+    /// <summary>The closing item of a capture that the pattern does not close.</summary>
+    public const int Unfinished = -1;
+
+    private const int MaxCaptures = 32;
     private static readonly bool[]?[] Literals = new bool[256][], Classes = new bool[256][];
     private static readonly bool[] AnyByte = SetOf(_ => true);
 
@@ -16,15 +19,24 @@ internal sealed class PatternParser(ScriptRun run, string source, int start)
     /// <summary>The items that open and close each capture. They are the same for the capture of a position.</summary>
     public List<(int Open, int Close)> Captures { get; } = [];
 
+    /// <summary>The error for a last item of the kind <see cref="Kinds.Malformed"/>. Lua raises it only if a search reaches that item.</summary>
+    public string? Error { get; private set; }
+
     public void Parse()
     {
-        while (_at < source.Length)
+        try
         {
-            run.Budget.Reserve(Items.Count == Items.Capacity ? 64L * Items.Count : 0);
-            Items.Add(ReadItem());
+            while (_at < source.Length)
+            {
+                run.Budget.Reserve(Items.Count == Items.Capacity ? 64L * Items.Count : 0);
+                Items.Add(ReadItem());
+            }
         }
-        if (Captures.Exists(capture => capture.Close == Unfinished))
-            throw run.Error("unfinished capture");
+        catch (FormatException e)
+        {
+            Items.Add(new(Kinds.Malformed));
+            Error = e.Message;
+        }
     }
 
     private static bool[] SetOf(Func<char, bool> accepts) => [.. Enumerable.Range(0, 256).Select(code => accepts((char)code))];
@@ -53,12 +65,12 @@ internal sealed class PatternParser(ScriptRun run, string source, int start)
         if (Skip("("))
         {
             Captures.Add((Items.Count, Skip(")") ? Items.Count : Unfinished));
-            return Captures.Count <= MaxCaptures ? new(Kinds.Mark) : throw run.Error("too many captures");
+            return Captures.Count <= MaxCaptures ? new(Kinds.Mark) : throw new FormatException("too many captures");
         }
         if (Skip(")"))
         {
             var open = Captures.FindLastIndex(capture => capture.Close == Unfinished);
-            Captures[open] = open >= 0 ? (Captures[open].Open, Items.Count) : throw run.Error("invalid pattern capture");
+            Captures[open] = open >= 0 ? (Captures[open].Open, Items.Count) : throw new FormatException("invalid pattern capture");
             return new(Kinds.Mark);
         }
         if (_at == source.Length - 1 && Skip("$"))
@@ -66,13 +78,13 @@ internal sealed class PatternParser(ScriptRun run, string source, int start)
         if (Skip("%b"))
             return new(Kinds.Balance, First: Read("unbalanced pattern"), Second: Read("unbalanced pattern"));
         if (Skip("%f"))
-            return Skip("[") ? new(Kinds.Frontier, ReadSet()) : throw run.Error("missing '[' after '%f' in pattern");
+            return Skip("[") ? new(Kinds.Frontier, ReadSet()) : throw new FormatException("missing '[' after '%f' in pattern");
         if (source.AsSpan(_at) is ['%', >= '0' and <= '9' and var digit, ..])
         {
             _at += 2;
             var number = digit - '0';
             var isClosed = number >= 1 && number <= Captures.Count && Captures[number - 1].Close != Unfinished;
-            return isClosed ? new(Kinds.Repetition, First: number) : throw run.Error("invalid capture index");
+            return isClosed ? new(Kinds.Repetition, First: number) : throw new FormatException("invalid capture index");
         }
         var set = Skip(".") ? AnyByte : Skip("[") ? ReadSet() : Skip("%") ? Class(Read("malformed pattern (ends with '%')")) : Literal(source[_at++]);
         return new(Kinds.Bytes, set, source.AsSpan(_at) is ['*' or '+' or '-' or '?', ..] ? source[_at++] : 0);
@@ -100,7 +112,7 @@ internal sealed class PatternParser(ScriptRun run, string source, int start)
         return set;
     }
 
-    private char Read(string error) => _at < source.Length ? source[_at++] : throw run.Error(error);
+    private char Read(string error) => _at < source.Length ? source[_at++] : throw new FormatException(error);
 
     private bool Skip(string text)
     {
