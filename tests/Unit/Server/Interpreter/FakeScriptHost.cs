@@ -12,6 +12,8 @@ internal sealed class FakeScriptHost : TimeProvider, IScriptHost
 
     public TimeSpan Time { get; init; } = TimeSpan.FromMilliseconds(100);
 
+    public long MemoryBytes { get; init; } = 8 << 20;
+
     public long FreeBytes { get; init; } = long.MaxValue;
 
     /// <summary>True to answer commands without waiting.</summary>
@@ -41,7 +43,7 @@ internal sealed class FakeScriptHost : TimeProvider, IScriptHost
     {
         if (CompiledScript.Compile(Encoding.Latin1.GetBytes(source), out var error) is not { } script)
             return error!;
-        var run = new ScriptRun(script, this, new() { Clock = this, Time = Time, MemoryBytes = 8 << 20 }, cancellation);
+        var run = new ScriptRun(script, this, new() { Clock = this, Time = Time, MemoryBytes = MemoryBytes }, cancellation);
         var result = await run.RunAsync([], [], protocol);
         (End, Allocated) = (result.End, run.Budget.Allocated);
         return new StringBuilder(Encoding.Latin1.GetString(result.Reply)[..^2]).Replace("\r\n", "|").Replace(script.Sha, "SHA").ToString();
