@@ -30,9 +30,6 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     private WriteTurns.Turn? _turn;
     private TokenUses.Use? _tokenUse;
 
-    // True if the other nodes were asked for the cursor of the next command.
-    private bool _hasAskedForCursor;
-
     private RouteLookup? _routes;
 
     // End of the latest wait for a feature level.
@@ -119,6 +116,9 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     /// Null if there was no reason yet.
     /// </summary>
     public Task? PauseTask { get; private set; }
+
+    /// <summary>True if the other nodes were asked for the cursor or the scripts of the next command.</summary>
+    public bool HasAskedNodes { get; private set; }
 
     /// <summary>True after QUIT and after bytes that are not RESP: the connection ends after the reply.</summary>
     public bool ClosesAfterReply { get; set; }
@@ -364,12 +364,13 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     /// </summary>
     public bool TryFetchCursor(ulong cursor)
     {
-        if (_hasAskedForCursor || server.Cursors.Contains(cursor))
+        if (HasAskedNodes || server.Cursors.Contains(cursor))
             return true;
-        _hasAskedForCursor = true;
-        PauseTask = CursorExchange.FetchAsync(server, ChannelScope, MultiExec.QueuedDatabase ?? Database, cursor);
-        return PauseTask.IsCompleted;
+        PauseForNodes(CursorExchange.FetchAsync(server, ChannelScope, MultiExec.QueuedDatabase ?? Database, cursor));
+        return PauseTask!.IsCompleted;
     }
+
+    public void PauseForNodes(Task answers) => (HasAskedNodes, PauseTask) = (true, answers);
 
     /// <summary>
     /// Loads the routes of a command's database if they are unknown, because checks and encodings depend on its partitions.
@@ -437,7 +438,7 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
         if (Prepared is not null && !keepsPrepared)
             Prepared = null;
         Commands++;
-        _hasAskedForCursor = false;
+        HasAskedNodes = false;
         _routes?.OnCommandExecuted();
         Channel.OnCommandExecuted();
     }
