@@ -20,6 +20,16 @@ internal sealed class NodeQuestion(List<ulong> missing, TimeSpan timeout, bool n
 
     public bool HasEnded => ReferenceEquals(Volatile.Read(ref _onEnded), Ended);
 
+    /// <summary>Returns the answers of a question when it has ended; none without a question. The caller continues on the thread pool.</summary>
+    public static Task<List<byte[]>> CollectAsync(NodeQuestion? question)
+    {
+        if (question is null)
+            return Task.FromResult<List<byte[]>>([]);
+        var ended = new TaskCompletionSource<List<byte[]>>(TaskCreationOptions.RunContinuationsAsynchronously);
+        question.WhenEnded(() => ended.SetResult(question.Answers));
+        return ended.Task;
+    }
+
     /// <summary>Sets the only action that runs at the end, on any thread. It must be quick. After the end it runs at once.</summary>
     public void WhenEnded(Action action)
     {

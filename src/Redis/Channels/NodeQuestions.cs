@@ -15,6 +15,9 @@ internal sealed class NodeQuestions(
     /// <summary>A node that has missed a deadline is not waited for during this multiple of the patience.</summary>
     private const int PauseFactor = 10;
 
+    /// <summary>Feature level from which on the program of a node knows the questions of <see cref="AskCurrent"/>.</summary>
+    private const int CurrentLevel = 6;
+
     private static readonly TimeSpan CheckInterval = TimeSpan.FromMilliseconds(20);
 
     private readonly Lock _gate = new();
@@ -28,16 +31,35 @@ internal sealed class NodeQuestions(
     /// <summary>Questions of a node without peers.</summary>
     public static NodeQuestions None { get; } = new(static () => [], static (_, _, _) => false, TimeSpan.Zero, TimeProvider.System);
 
+    /// <summary>Returns the highest feature level that the program of a node knows.</summary>
+    public Func<ulong, int> LevelOf { get; init; } = static _ => CurrentLevel;
+
+    /// <summary>Returns whether the cluster has other nodes, connected or not.</summary>
+    public Func<bool> HasOtherMembers { get; init; } = static () => false;
+
     public bool HasPeers => peers().Length > 0;
+
+    /// <summary>Returns the connected nodes of version 0.6 or later.</summary>
+    public ulong[] FindCurrentPeers() => Array.FindAll(peers(), IsCurrent);
 
     /// <summary>Sends a question that each node answers. Slow nodes get it too, but the question ends without their answers.</summary>
     /// <param name="extraTime">Time for sending a long question.</param>
     /// <returns>Null if there is no node to wait for.</returns>
-    public NodeQuestion? AskAll(ReadOnlyMemory<byte> message, TimeSpan extraTime) => Ask(message, patience + extraTime, needsAll: true);
+    public NodeQuestion? AskAll(ReadOnlyMemory<byte> message, TimeSpan extraTime) => Ask(peers(), message, patience + extraTime, needsAll: true);
+
+    /// <summary>Like <see cref="AskAll"/>, for a question that nodes before version 0.6 do not know. They do not get it.</summary>
+    /// <param name="forEarlier">The question for those nodes; null for none.</param>
+    public NodeQuestion? AskCurrent(ReadOnlyMemory<byte> message, TimeSpan extraTime, byte[]? forEarlier = null) =>
+        Ask(forEarlier is null ? FindCurrentPeers() : peers(), message, patience + extraTime, needsAll: true, forEarlier);
+
+    /// <summary>Sends a question to one node, and waits for it even if it is slow.</summary>
+    /// <returns>Null if the question was dropped.</returns>
+    public NodeQuestion? AskOne(ulong peer, ReadOnlyMemory<byte> message, TimeSpan extraTime) =>
+        Ask([peer], message, patience + extraTime, needsAll: false);
 
     /// <summary>Sends a question that ends with the first answer that is not empty. It waits for slow nodes too.</summary>
     /// <returns>Null if there is no node to wait for.</returns>
-    public NodeQuestion? AskAny(ReadOnlyMemory<byte> message, TimeSpan timeout) => Ask(message, timeout, needsAll: false);
+    public NodeQuestion? AskAny(ReadOnlyMemory<byte> message, TimeSpan timeout) => Ask(peers(), message, timeout, needsAll: false);
 
     /// <summary>Takes the answer of a node, on the thread of a shard.</summary>
     public void OnAnswer(ulong peer, ulong id, ReadOnlySpan<byte> answer)
@@ -59,9 +81,8 @@ internal sealed class NodeQuestions(
         question.End();
     }
 
-    private NodeQuestion? Ask(ReadOnlyMemory<byte> message, TimeSpan timeout, bool needsAll)
+    private NodeQuestion? Ask(ulong[] asked, ReadOnlyMemory<byte> message, TimeSpan timeout, bool needsAll, byte[]? forEarlier = null)
     {
-        var asked = peers();
         if (asked.Length == 0)
             return null;
         NodeQuestion? question = new([.. asked], timeout, needsAll);
@@ -83,12 +104,15 @@ internal sealed class NodeQuestions(
             }
         }
 
-        if (send(asked, id, message))
+        if (forEarlier is null ? send(asked, id, message)
+            : asked.GroupBy(IsCurrent).All(nodes => send([.. nodes], id, nodes.Key ? message : forEarlier)))
             return question;
         lock (_gate)
             _open.Remove(id);
         return null;
     }
+
+    private bool IsCurrent(ulong peer) => LevelOf(peer) >= CurrentLevel;
 
     private bool IsSlow(ulong peer) => _slow.TryGetValue(peer, out var since) && clock.GetElapsedTime(since) < PauseFactor * patience;
 

@@ -24,7 +24,7 @@ internal interface IScripts
     /// <summary>Returns the number and the memory of the scripts that this node keeps for the client's tenant.</summary>
     (int Count, long Bytes) MeasureCache(RespSession session);
 
-    /// <summary>Repeats the SCRIPT LOAD or SCRIPT FLUSH of another node.</summary>
+    /// <summary>Answers another node that loads, flushes or searches scripts.</summary>
     byte[] Answer(ReadOnlySpan<byte> question);
 }
 

@@ -6,6 +6,7 @@ using RaftKv.Engine.Sockets;
 using RaftKv.Hosting.Metrics;
 using RaftKv.Hosting.Ports;
 using RaftKv.Redis.Connections;
+using RaftKv.Redis.Scripts;
 
 namespace RaftKv.Redis.Listeners;
 
@@ -58,6 +59,7 @@ internal static class RespListeners
     {
         yield return new SlowClientMonitor(server);
         yield return server.Context.TokenUses;
+        yield return new ScriptCopier(((ScriptService)server.Context.Scripts!).Exchange, server.Context);
         if (certificate is not null)
             yield return new CertificateWatch(certificate, GuardedTime.Instance, server.Context.Logger);
     }

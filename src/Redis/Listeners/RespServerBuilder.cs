@@ -39,7 +39,11 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
         var (options, runtime, administrators) = (node.Options, node.Runtime, Administrators);
         var channels = new ChannelHub(runtime.Messages.BroadcastToOlder, isBehind: () => runtime.Messages.IsBroadcastBehind, logger: logger)
         {
-            Nodes = new NodeQuestions(runtime.Messages.FindAnsweringPeers, runtime.Messages.TryAsk, options.ElectionTimeout, GuardedTime.Instance),
+            Nodes = new NodeQuestions(runtime.Messages.FindAnsweringPeers, runtime.Messages.TryAsk, options.ElectionTimeout, GuardedTime.Instance)
+            {
+                LevelOf = peer => runtime.Versions.VersionOf(peer)?.Level ?? 0,
+                HasOtherMembers = () => runtime.Members.Members.Count > 1,
+            },
             InitialSetting = InitialEvents,
         };
         var context = new ServerContext(node.Executor, node.DefaultKeys, node.Describe, logger)

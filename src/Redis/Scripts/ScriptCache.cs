@@ -3,9 +3,10 @@ using RaftKv.Redis.Scripts.Interpreter;
 
 namespace RaftKv.Redis.Scripts;
 
-/// <summary>The scripts that a node knows, by the scope of their tenant and their SHA-1. Thread-safe.</summary>
+/// <summary>Scripts by the scope of their tenant and their SHA-1. Thread-safe.</summary>
 /// <remarks>Invariant: above the common limit, the tenant with the most bytes loses its least recently used script (ScriptTests).</remarks>
-internal sealed class ScriptCache(RequestMemory memory)
+/// <param name="preferred">A cache whose scripts take up to three quarters of this one's common limit; null for none.</param>
+internal sealed class ScriptCache(RequestMemory memory, ScriptCache? preferred = null)
 {
     private const long MaxTenantBytes = 16 << 20, MinBytes = 4 << 20, EntryBytes = 256;
 
@@ -13,7 +14,16 @@ internal sealed class ScriptCache(RequestMemory memory)
     private readonly Dictionary<string, TenantScripts> _tenants = [];
     private long _bytes;
 
-    private long Limit => Math.Max(MinBytes, memory.Input.Limit / 4);
+    private long Bytes => Interlocked.Read(ref _bytes);
+
+    private long Limit
+    {
+        get
+        {
+            var whole = Math.Max(MinBytes, memory.Input.Limit / 4);
+            return Math.Max(whole - (preferred?.Bytes ?? 0), whole / 4);
+        }
+    }
 
     public Entry? Find(string scope, string sha)
     {
@@ -25,6 +35,13 @@ internal sealed class ScriptCache(RequestMemory memory)
             tenant.ByUse.AddLast(node);
             return node.Value;
         }
+    }
+
+    /// <summary>Unlike <see cref="Find"/>, this is no use of the script.</summary>
+    public bool Contains(string scope, string sha)
+    {
+        lock (_gate)
+            return _tenants.TryGetValue(scope, out var tenant) && tenant.BySha.ContainsKey(sha);
     }
 
     /// <summary>Adds a script, or only its source if the script would displace most others.</summary>
@@ -46,12 +63,39 @@ internal sealed class ScriptCache(RequestMemory memory)
                 _tenants.Add(scope, tenant = new TenantScripts(scope));
             tenant.BySha.Add(entry.Sha, tenant.ByUse.AddLast(entry));
             Count(tenant, entry.Bytes);
-            while (tenant.Bytes > MaxTenantBytes || _bytes > Limit)
+            while (tenant.Bytes > MaxTenantBytes)
+                Remove(tenant, tenant.ByUse.First!.Value);
+            Trim();
+        }
+    }
+
+    /// <summary>Drops scripts until the cache is within the common limit.</summary>
+    public void Trim()
+    {
+        lock (_gate)
+        {
+            while (_bytes > Limit)
             {
                 var largest = _tenants.Values.MaxBy(static t => t.Bytes)!;
                 Remove(largest, largest.ByUse.First!.Value);
             }
         }
+    }
+
+    /// <summary>True if a new entry would displace no other.</summary>
+    public bool HasRoom(string scope, Entry entry) => Measure(scope).Bytes + entry.Bytes <= MaxTenantBytes && Bytes + entry.Bytes <= Limit;
+
+    public string[] ListScopes()
+    {
+        lock (_gate)
+            return [.. _tenants.Keys];
+    }
+
+    /// <summary>Returns a tenant's scripts, the least recently used one first.</summary>
+    public Entry[] List(string scope)
+    {
+        lock (_gate)
+            return _tenants.TryGetValue(scope, out var tenant) ? [.. tenant.ByUse] : [];
     }
 
     public (int Count, long Bytes) Measure(string scope)
@@ -85,8 +129,9 @@ internal sealed class ScriptCache(RequestMemory memory)
         memory.Add(tenant.Name, bytes);
     }
 
-    /// <summary>A compiled script, or the source of one that another node has sent.</summary>
-    internal sealed record Entry(string Sha, CompiledScript? Script, byte[]? Source = null)
+    /// <summary>A compiled script, or only its source.</summary>
+    /// <param name="LoadedAt">The <see cref="ScriptChange.Time"/> of its latest SCRIPT LOAD; 0 in the cache of compiled scripts.</param>
+    internal sealed record Entry(string Sha, CompiledScript? Script, byte[]? Source = null, long LoadedAt = 0)
     {
         public long Bytes => EntryBytes + (Script?.Size ?? Source!.Length);
     }

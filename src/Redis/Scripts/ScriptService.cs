@@ -1,7 +1,5 @@
 using System.Text;
-using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
-using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting.Requests;
 using RaftKv.Redis.Channels;
 using RaftKv.Redis.Execution;
@@ -11,7 +9,7 @@ using RaftKv.Redis.Scripts.Interpreter;
 namespace RaftKv.Redis.Scripts;
 
 /// <summary>Turns the commands of clients into <see cref="ScriptJob"/>s, and keeps the scripts. See docs/inside/scripts.md. Thread-safe.</summary>
-internal sealed class ScriptService(ServerContext server, CommandIndex commands) : IScripts
+internal sealed class ScriptService : IScripts
 {
     private const int ShaLength = 40;
 
@@ -21,41 +19,69 @@ internal sealed class ScriptService(ServerContext server, CommandIndex commands)
     /// <summary>Number of SET and GET in a row that run like scripts. Further ones wait for the replies, and take their own, faster way.</summary>
     private const int MaxFollowers = 64;
 
-    private const byte LoadAction = 1, FlushAction = 2;
-
     private static readonly int Level = FeatureLevel.Of(CommandKind.Expected);
 
-    private readonly ScriptCache _cache = new(server.Memory);
+    public ScriptService(ServerContext server, CommandIndex commands)
+    {
+        (Server, Commands, Known) = (server, commands, new(server.Memory));
+        (Compiler, Exchange) = (new(server, Known.Compiled), new(server, Known));
+    }
 
-    public ServerContext Server => server;
+    public ServerContext Server { get; }
 
-    public CommandIndex Commands => commands;
+    public CommandIndex Commands { get; }
 
-    public ScriptCompiler Compiler => field ?? Interlocked.CompareExchange(ref field, new(server, _cache), null) ?? field;
+    public KnownScripts Known { get; }
+
+    public ScriptCompiler Compiler { get; }
+
+    public ScriptExchange Exchange { get; }
 
     public ScriptLanes Lanes { get; } = new();
 
-    public ClientContext Requests => field ??= new(ClientClock.Of(server.Executor));
+    public ClientContext Requests => field ??= new(ClientClock.Of(Server.Executor));
 
     public static ScriptService Of(RespSession session) => (ScriptService)session.Server.Scripts!;
 
-    /// <summary>See <see cref="RespCommand.TryPrepare"/>: waits for the feature level if it can come by itself, and for the compiler.</summary>
+    /// <summary>See <see cref="RespCommand.TryPrepare"/>: waits for the feature level, for nodes with the script, and for the compiler.</summary>
     public static bool TryPrepare(RespSession session, RespArguments a)
     {
         if (session.Server.Executor.FeatureLevel < Level)
             return session.Server.Level is not { } gate || gate.IsBlocked(Level) || !TryPause(session, gate);
+        var (service, isLoad) = (Of(session), !session.LastCommand!.IsScript);
+        var known = HasSha(a[0]) ? service.Find(session, a[1]) : null;
+        if (HasSha(a[0]) && known is null && !service.TryFetch(session, a, 1, 1))
+            return false;
         if (!session.Server.AllowsScripts || session.MultiExec.IsOpen)
             return true;
-        var (service, isLoad) = (Of(session), !session.LastCommand!.IsScript);
         return (isLoad && session.Prepared is null && session.DescribeQuotaRefusal() is not null)
-            || service.Compiler.TryPrepare(session, isLoad ? a[2] : HasSha(a[0]) ? service.Find(session, a[1])?.Source : a[1]);
+            || service.Compiler.TryPrepare(session, isLoad ? a[2] : HasSha(a[0]) ? known?.Source : a[1]);
+    }
+
+    /// <summary>Asks the other nodes, once for each command, for the unknown scripts among its arguments. False if the connection pauses.</summary>
+    public bool TryFetch(RespSession session, RespArguments a, int first, int count)
+    {
+        if (session.HasAskedNodes || !Server.AllowsScripts || !Exchange.CanFetch)
+            return true;
+        var unknown = new HashSet<string>();
+        for (var i = first; i < first + count; i++)
+        {
+            if (ReadSha(a[i]) is { } sha && Known.Find(session.ChannelScope, sha) is null)
+                unknown.Add(sha);
+        }
+
+        if (unknown.Count == 0)
+            return true;
+        session.CountOperation(ShaLength * unknown.Count);
+        session.PauseForNodes(Exchange.FetchAsync(session.ChannelScope, unknown));
+        return false;
     }
 
     public bool TryPrepareExec(RespSession session)
     {
         if (DescribeRefusal() is not null)
             return true;
-        var sources = new List<byte[]>();
+        var (sources, compiled) = (new List<byte[]>(), new List<string>());
         for (var i = 0; i < session.MultiExec.Count && session.Prepared is null; i++)
         {
             var arguments = session.MultiExec.GetQueued(i, out var command);
@@ -63,18 +89,23 @@ internal sealed class ScriptService(ServerContext server, CommandIndex commands)
                 continue;
             if ((HasSha(arguments[0]) ? Find(session, arguments[1])?.Source : arguments[command.IsScript ? 1 : 2].ToArray()) is { } source)
                 sources.Add(source);
+            else if (ReadSha(arguments[1]) is { } sha)
+                compiled.Add(sha);
         }
 
+        // The new scripts may displace the compiled code of a loaded one.
+        if (sources.Count > 0)
+            sources.AddRange(compiled.Select(sha => Known.FindChange(session.ChannelScope, sha)?.Source).OfType<byte[]>());
         return Compiler.TryPrepareAll(session, [.. sources.Distinct()]);
     }
 
     /// <summary>Returns why this node runs no scripts, or null.</summary>
     public string? DescribeRefusal() =>
-        !server.AllowsScripts ? "ERR scripts are turned off on this node"
-        : server.Executor.FeatureLevel >= Level ? null
-        : server.Level is { } gate && !gate.IsBlocked(Level)
+        !Server.AllowsScripts ? "ERR scripts are turned off on this node"
+        : Server.Executor.FeatureLevel >= Level ? null
+        : Server.Level is { } gate && !gate.IsBlocked(Level)
             ? $"CLUSTERDOWN scripts need feature level {Level}, which the cluster does not have yet: {gate.DescribeObstacle(Level)}"
-            : $"ERR scripts need feature level {Level}, and the cluster has level {server.Executor.FeatureLevel}: finish the upgrade of all nodes";
+            : $"ERR scripts need feature level {Level}, and the cluster has level {Server.Executor.FeatureLevel}: finish the upgrade of all nodes";
 
     public bool CanFollow(RespSession session, RespCommand command) => ScriptClient.Of(session) is { ShouldChangeLane: false } client
         && (command.IsScript || (command.Name is "set" or "get" && client.Followers < MaxFollowers));
@@ -82,7 +113,7 @@ internal sealed class ScriptService(ServerContext server, CommandIndex commands)
     /// <summary>True if EVAL or EVALSHA may have to compile its script.</summary>
     public bool IsSlow(RespSession session, RespArguments a) => a.Count > 1 && (HasSha(a[0])
         ? Find(session, a[1]) is { Script: null }
-        : a[1].Length > ShortSourceBytes || _cache.Find(session.ChannelScope, CompiledScript.ShaOf(a[1]))?.Script is null);
+        : a[1].Length > ShortSourceBytes || Known.Compiled.Find(session.ChannelScope, CompiledScript.ShaOf(a[1]))?.Script is null);
 
     public ReplyPlan Plan(RespSession session, RespCommand command, RespArguments arguments)
     {
@@ -109,50 +140,28 @@ internal sealed class ScriptService(ServerContext server, CommandIndex commands)
         return new ScriptJob(session, steps, watched).FirstPlan;
     }
 
-    public ScriptCache.Entry? Find(RespSession session, ReadOnlySpan<byte> sha)
+    public ScriptCache.Entry? Find(RespSession session, ReadOnlySpan<byte> sha) =>
+        ReadSha(sha) is { } text ? Known.Find(session.ChannelScope, text) : null;
+
+    /// <summary>Removes a tenant's scripts from all nodes.</summary>
+    public NodeQuestion? Flush(RespSession session) => Exchange.Flush(session.ChannelScope, tellsPeers: Server.Executor.FeatureLevel >= Level);
+
+    public (int Count, long Bytes) MeasureCache(RespSession session) => Known.Measure(session.ChannelScope);
+
+    public byte[] Answer(ReadOnlySpan<byte> question) => Server.AllowsScripts ? Exchange.Answer(question) : [];
+
+    /// <summary>Returns an argument in lower case; null if it cannot be a SHA-1.</summary>
+    private static string? ReadSha(ReadOnlySpan<byte> sha)
     {
         Span<char> text = stackalloc char[ShaLength];
         Ascii.ToLower(sha, text, out var length);
-        return sha.Length == ShaLength && length == ShaLength ? _cache.Find(session.ChannelScope, new string(text)) : null;
-    }
-
-    /// <summary>Sends a script to the other nodes, because a client's next connection may reach one of them.</summary>
-    public NodeQuestion? Share(RespSession session, ReadOnlySpan<byte> source) => Ask(session, LoadAction, source);
-
-    /// <summary>Removes a tenant's scripts from all nodes.</summary>
-    public NodeQuestion? Flush(RespSession session)
-    {
-        _cache.Clear(session.ChannelScope);
-        return server.Executor.FeatureLevel >= Level ? Ask(session, FlushAction, []) : null;
-    }
-
-    public (int Count, long Bytes) MeasureCache(RespSession session) => _cache.Measure(session.ChannelScope);
-
-    public byte[] Answer(ReadOnlySpan<byte> question)
-    {
-        var reader = new ByteReader(question[1..]);
-        if (!server.AllowsScripts || !reader.TryReadByte(out var action) || !reader.TryReadBytes(out var scope))
-            return [];
-        if (action == LoadAction)
-            _cache.Add(Encoding.ASCII.GetString(scope), new(CompiledScript.ShaOf(reader.Rest), null, reader.Rest.ToArray()));
-        else if (action == FlushAction)
-            _cache.Clear(Encoding.ASCII.GetString(scope));
-        return [];
+        return sha.Length == ShaLength && length == ShaLength ? new string(text) : null;
     }
 
     private static bool TryPause(RespSession session, LevelGate gate) =>
         session.TryPauseForLevel(gate, () => gate.Current >= Level || gate.IsBlocked(Level));
 
     private static bool HasSha(ReadOnlySpan<byte> name) => name is [_, _, _, _, (byte)'s' or (byte)'S', ..];
-
-    private NodeQuestion? Ask(RespSession session, byte action, ReadOnlySpan<byte> source)
-    {
-        using var question = new PooledBuffer();
-        question.Write([IScripts.Mark, action]);
-        question.WriteBytes(Encoding.ASCII.GetBytes(session.ChannelScope));
-        question.Write(source);
-        return server.Channels.Nodes.AskAll(question.Span.ToArray(), TimeSpan.Zero);
-    }
 
     private ScriptStep ReadStep(RespSession session, RespCommand command, byte[][] a)
     {

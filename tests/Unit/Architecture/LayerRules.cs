@@ -204,7 +204,7 @@ internal static class LayerRules
             $"{Redis}/Protocol"]),
         ("src/Redis/Execution", [.. Client, $"{Hosting}/Cluster", $"{Hosting}/Audit", $"{Hosting}/Node", $"{Hosting}/Facade", $"{Redis}/Protocol",
             $"{Redis}/Channels", Ports, $"{Redis}/Audit"]),
-        ("src/Redis/Scripts", [.. Session, $"{Hosting}/Requests", $"{Hosting}/Transactions", $"{Redis}/Channels", $"{Redis}/Scripts*"]),
+        ("src/Redis/Scripts", [.. Session, $"{Hosting}/Requests", $"{Hosting}/Transactions", Ports, $"{Redis}/Channels", $"{Redis}/Scripts*"]),
         ("src/Redis/Commands/Common", [.. Session]),
         ("src/Redis/Commands/Strings", [.. Family]),
         ("src/Redis/Commands/Bits", [.. Family]),

@@ -17,7 +17,10 @@ internal static class ScriptRows
         Eval("evalsha_ro", Flags | Read, "RO access", "Runs a known Lua script that only reads."),
         Container("script", "scripting", "Manages the tenant's Lua scripts.",
         [
-            Subcommand("script|exists", -3, CommandFlags.NoScript, "<sha1> ...", "Tells which scripts this node knows.", ScriptCommands.Exists),
+            Subcommand("script|exists", -3, CommandFlags.NoScript, "<sha1> ...", "Tells which scripts are known.", ScriptCommands.Exists) with
+            {
+                TryPrepare = static (s, a) => ScriptService.Of(s).TryFetch(s, a, 2, a.Count - 2),
+            },
             OnAllNodes("script|flush", -2, CommandFlags.NoScript, "[ASYNC|SYNC]", "Forgets all scripts.", ScriptCommands.Flush) with
             {
                 NeedsWriteAccess = true,

@@ -157,6 +157,8 @@ internal sealed class RespFixture : IDisposable
 
         public bool IsClosed => _connection.Closed.IsCompleted;
 
+        public bool IsRunning => _connection.IsRunning;
+
         public Task Closed => _connection.Closed;
 
         /// <summary>Sends bytes and returns the replies.</summary>

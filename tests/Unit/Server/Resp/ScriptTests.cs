@@ -592,18 +592,6 @@ public sealed partial class ScriptTests : IDisposable
         Assert.NotNull(cache.Find("quiet:1", "0"));
     }
 
-    [Fact]
-    public void Loads_and_flushes_reach_all_nodes()
-    {
-        using var nodes = new RespNodes();
-        nodes[0].Executor.FeatureLevel = FeatureLevel.Current;
-        var (here, there) = (nodes[0].Connect(), nodes[1].Connect());
-        Assert.Equal($"$40\r\n{ReturnOneSha}\r\n", nodes.Do(here, "SCRIPT LOAD \"return 1\""));
-        Assert.Equal("*1\r\n:1\r\n", there.Do("SCRIPT", "EXISTS", ReturnOneSha.ToUpperInvariant()));
-        nodes.Do(here, "SCRIPT FLUSH");
-        Assert.Equal("*1\r\n:0\r\n", there.Do("SCRIPT", "EXISTS", ReturnOneSha));
-    }
-
     [Theory]
     [InlineData(true, 4, "need feature level 5")]
     [InlineData(false, 5, "turned off")]
