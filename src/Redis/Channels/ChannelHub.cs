@@ -34,6 +34,9 @@ internal sealed partial class ChannelHub(
     /// </summary>
     private const double MinRate = 10 << 20;
 
+    /// <summary>Ends the scope of sharded channels. A tenant's own scope ends with its id.</summary>
+    private const string ShardedSuffix = ":s";
+
     private readonly Action<IThreadPoolWorkItem> _schedule = schedule
         ?? (static item => ThreadPool.UnsafeQueueUserWorkItem(item, preferLocal: false));
     private readonly Lock _gate = new();
@@ -50,12 +53,18 @@ internal sealed partial class ChannelHub(
     /// <summary>Each tenant's first value of <c>notify-keyspace-events</c>; null if the node was started without one.</summary>
     public KeyEventSetting? InitialSetting { get; init; }
 
+    /// <summary>
+    /// Returns the scope in which a tenant has subscriptions of a kind. Sharded channels are the ordinary channels of another scope, so a node of an
+    /// earlier version reads their messages correctly, and has no subscribers for them.
+    /// </summary>
+    public static string ScopeOf(string tenant, SubscriptionKind kind) => kind == SubscriptionKind.Sharded ? tenant + ShardedSuffix : tenant;
+
     public void Subscribe(string tenant, Subscriber subscriber, byte[] name, bool isPattern)
     {
         lock (_gate)
         {
             if (!_tenants.TryGetValue(tenant, out var channels))
-                _tenants.Add(tenant, channels = new TenantChannels(GetsEvents));
+                _tenants.Add(tenant, channels = new TenantChannels(GetsEvents, tenant.EndsWith(ShardedSuffix, StringComparison.Ordinal)));
             channels.Add(subscriber, name, isPattern);
         }
     }
@@ -217,11 +226,11 @@ internal sealed partial class ChannelHub(
             return channels.Deliver(channel, payload, kept, matching);
     }
 
-    /// <summary>Channels of a tenant that have subscribers on this node, without patterns.</summary>
-    public IReadOnlyList<byte[]> ChannelsOf(string tenant)
+    /// <summary>Returns a page of a tenant's channels or patterns that have subscribers on this node, in byte order from a name on.</summary>
+    public byte[][] ListNames(string tenant, bool isPattern, byte[] first, int count)
     {
         lock (_gate)
-            return _tenants.TryGetValue(tenant, out var channels) ? channels.Names : [];
+            return _tenants.TryGetValue(tenant, out var channels) ? [.. channels.ListFrom(first, isPattern).Take(count)] : [];
     }
 
     public int CountChannels(string tenant)

@@ -20,6 +20,14 @@ internal sealed class NodeQuestion(List<ulong> missing, TimeSpan timeout, bool n
 
     public bool HasEnded => ReferenceEquals(Volatile.Read(ref _onEnded), Ended);
 
+    /// <summary>Returns a question without answers that ends with a task, so that a reply can wait for several questions.</summary>
+    public static NodeQuestion EndingWith(Task task)
+    {
+        var question = new NodeQuestion([], TimeSpan.Zero, needsAll: true);
+        task.ConfigureAwait(false).GetAwaiter().UnsafeOnCompleted(question.End);
+        return question;
+    }
+
     /// <summary>Returns the answers of a question when it has ended; none without a question. The caller continues on the thread pool.</summary>
     public static Task<List<byte[]>> CollectAsync(NodeQuestion? question)
     {

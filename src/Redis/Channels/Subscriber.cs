@@ -21,11 +21,15 @@ internal sealed class Subscriber(long mostBytes)
     private readonly ConcurrentQueue<ChannelMessage> _messages = new();
     private long _waitingBytes;
 
+    public static ReadOnlySpan<SubscriptionKind> Kinds => [SubscriptionKind.Channel, SubscriptionKind.Pattern, SubscriptionKind.Sharded];
+
     public HashSet<byte[]> Channels { get; } = new(BytesComparer.Instance);
 
     public HashSet<byte[]> Patterns { get; } = new(BytesComparer.Instance);
 
-    public int Count => Channels.Count + Patterns.Count;
+    public HashSet<byte[]> ShardedChannels { get; } = new(BytesComparer.Instance);
+
+    public int Count => Channels.Count + Patterns.Count + ShardedChannels.Count;
 
     public long SubscribedBytes { get; private set; }
 
@@ -43,35 +47,43 @@ internal sealed class Subscriber(long mostBytes)
 
     public static int CostOf(int length, bool isPattern) => SubscriptionCost + (isPattern ? (PatternCost * length) + 2048 : length);
 
-    public bool TryAdd(byte[] name, bool isPattern)
+    public HashSet<byte[]> NamesOf(SubscriptionKind kind) =>
+        kind switch { SubscriptionKind.Pattern => Patterns, SubscriptionKind.Sharded => ShardedChannels, _ => Channels };
+
+    public bool TryAdd(byte[] name, SubscriptionKind kind)
     {
-        if (!(isPattern ? Patterns : Channels).Add(name))
+        if (!NamesOf(kind).Add(name))
             return false;
-        SubscribedBytes += CostOf(name.Length, isPattern);
+        SubscribedBytes += CostOf(name.Length, kind == SubscriptionKind.Pattern);
         return true;
     }
 
-    public bool TryRemove(byte[] name, bool isPattern)
+    public bool TryRemove(byte[] name, SubscriptionKind kind)
     {
-        if (!(isPattern ? Patterns : Channels).Remove(name))
+        if (!NamesOf(kind).Remove(name))
             return false;
-        SubscribedBytes -= CostOf(name.Length, isPattern);
+        SubscribedBytes -= CostOf(name.Length, kind == SubscriptionKind.Pattern);
         return true;
     }
 
     /// <summary>
     /// Writes the reply to SUBSCRIBE and similar commands: the command, the channel or pattern, and the number of
-    /// subscriptions.
+    /// subscriptions. Sharded channels are counted apart from the others.
     /// </summary>
-    public void WriteSubscription(RespWriter writer, ReadOnlySpan<byte> command, byte[]? name)
+    public void WriteSubscription(RespWriter writer, SubscriptionKind kind, byte[]? name, bool hasEnded)
     {
         writer.Push(3);
-        writer.Bulk(command);
+        writer.Bulk(kind switch
+        {
+            SubscriptionKind.Pattern => hasEnded ? "punsubscribe"u8 : "psubscribe"u8,
+            SubscriptionKind.Sharded => hasEnded ? "sunsubscribe"u8 : "ssubscribe"u8,
+            _ => hasEnded ? "unsubscribe"u8 : "subscribe"u8,
+        });
         if (name is null)
             writer.Null();
         else
             writer.Bulk(name);
-        writer.Integer(Count);
+        writer.Integer(kind == SubscriptionKind.Sharded ? ShardedChannels.Count : Channels.Count + Patterns.Count);
     }
 
     /// <summary>Appends a message. Does not block.</summary>
@@ -94,6 +106,7 @@ internal sealed class Subscriber(long mostBytes)
     {
         Channels.Clear();
         Patterns.Clear();
+        ShardedChannels.Clear();
         SubscribedBytes = 0;
         while (_messages.TryDequeue(out var message))
             Interlocked.Add(ref _waitingBytes, -message.Cost);

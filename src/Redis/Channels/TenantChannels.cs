@@ -5,16 +5,22 @@ namespace RaftKv.Redis.Channels;
 
 /// <summary>Subscriptions to one tenant's channels on this node. Guarded by the lock of <see cref="ChannelHub"/>.</summary>
 /// <param name="getsEvents">See <see cref="ChannelHub.GetsEvents"/>.</param>
-internal sealed class TenantChannels(Func<ReadOnlySpan<byte>, bool, bool> getsEvents)
+/// <param name="isSharded">True for the tenant's sharded channels, which have no patterns and no keyspace notifications.</param>
+internal sealed class TenantChannels(Func<ReadOnlySpan<byte>, bool, bool> getsEvents, bool isSharded)
 {
     private const long FewWords = 100_000;
 
     /// <summary>Fixed cost of a comparison with a pattern, in bytes of a channel name.</summary>
     private const int WordsForEach = 8;
 
+    private static readonly Comparer<byte[]> ByteOrder = Comparer<byte[]>.Create(static (a, b) => a.AsSpan().SequenceCompareTo(b));
+
     private readonly Dictionary<byte[], HashSet<Subscriber>> _channels = new(BytesComparer.Instance);
     private readonly Dictionary<byte[], PatternSubscribers> _patterns = new(BytesComparer.Instance);
     private PatternSubscribers[]? _patternList;
+
+    // The keys of both dictionaries in order, so that they can be listed in pages.
+    private readonly SortedSet<byte[]> _channelNames = new(ByteOrder), _patternNames = new(ByteOrder);
 
     // Upper bound of the cost of comparing a channel with all patterns, for each byte of its name.
     private long _patternWords;
@@ -26,9 +32,6 @@ internal sealed class TenantChannels(Func<ReadOnlySpan<byte>, bool, bool> getsEv
     public bool HasKeyEventSubscribers => _keyEventSubscriptions > 0;
 
     public bool IsEmpty => _channels.Count == 0 && _patterns.Count == 0;
-
-    /// <summary>Channels with subscribers.</summary>
-    public IReadOnlyList<byte[]> Names => [.. _channels.Keys];
 
     public int ChannelCount => _channels.Count;
 
@@ -48,6 +51,13 @@ internal sealed class TenantChannels(Func<ReadOnlySpan<byte>, bool, bool> getsEv
 
     public int Count(ReadOnlySpan<byte> channel) =>
         _channels.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(channel, out var subscribers) ? subscribers.Count : 0;
+
+    /// <summary>Returns the channels or the patterns with subscribers, in byte order from a name on.</summary>
+    public IEnumerable<byte[]> ListFrom(byte[] first, bool isPattern)
+    {
+        var names = isPattern ? _patternNames : _channelNames;
+        return names.Max is { } last && ByteOrder.Compare(first, last) <= 0 ? names.GetViewBetween(first, last) : [];
+    }
 
     public void Add(Subscriber subscriber, byte[] name, bool isPattern)
     {
@@ -69,7 +79,9 @@ internal sealed class TenantChannels(Func<ReadOnlySpan<byte>, bool, bool> getsEv
             _patternWords += pattern.Pattern.Words;
         }
 
-        if (subscribers.Add(subscriber) && getsEvents(name, isPattern))
+        if (subscribers.Count == 0)
+            (isPattern ? _patternNames : _channelNames).Add(name);
+        if (subscribers.Add(subscriber) && !isSharded && getsEvents(name, isPattern))
             _keyEventSubscriptions++;
     }
 
@@ -83,13 +95,15 @@ internal sealed class TenantChannels(Func<ReadOnlySpan<byte>, bool, bool> getsEv
         {
             _patternList = null;
             _patternWords -= pattern.Pattern.Words;
+            _patternNames.Remove(name);
         }
         else if (subscribers.Count == 0)
         {
             _channels.Remove(name);
+            _channelNames.Remove(name);
         }
 
-        if (!getsEvents(name, isPattern) || --_keyEventSubscriptions > 0)
+        if (isSharded || !getsEvents(name, isPattern) || --_keyEventSubscriptions > 0)
             return [];
         var unneeded = Feeds;
         Feeds = [];
@@ -104,7 +118,7 @@ internal sealed class TenantChannels(Func<ReadOnlySpan<byte>, bool, bool> getsEv
         ChannelMessage? message = null;
         if (_channels.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(channel, out var subscribers))
         {
-            message = new ChannelMessage(null, channel.ToArray(), kept.IsEmpty ? Copy(payload) : kept);
+            message = new ChannelMessage(null, channel.ToArray(), kept.IsEmpty ? Copy(payload) : kept) { IsSharded = isSharded };
             foreach (var subscriber in subscribers)
                 subscriber.Enqueue(message);
             delivered += subscribers.Count;

@@ -250,10 +250,12 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
         MultiExec.InvalidateWatched();
         var output = Writer.Output;
         Channel.Begin(silent: false);
-        foreach (var name in Subscriber.Channels.ToList())
-            Unsubscribe(name, isPattern: false);
-        foreach (var pattern in Subscriber.Patterns.ToList())
-            Unsubscribe(pattern, isPattern: true);
+        foreach (var kind in Subscriber.Kinds)
+        {
+            foreach (var name in Subscriber.NamesOf(kind).ToList())
+                Unsubscribe(name, kind);
+        }
+
         Writer.Output = output;
         ReleaseTenant();
     }
@@ -325,35 +327,35 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     /// <summary>True if the client treats every reply as a message: it is subscribed and uses RESP2.</summary>
     public bool IsInSubscribeMode => Subscriber.Count > 0 && Writer.Protocol < 3;
 
-    public void Subscribe(byte[] name, bool isPattern)
+    public void Subscribe(byte[] name, SubscriptionKind kind)
     {
-        if (Subscriber.TryAdd(name, isPattern))
-            server.Channels.Subscribe(ChannelScope, Subscriber, name, isPattern);
-        Subscriber.WriteSubscription(Writer, isPattern ? "psubscribe"u8 : "subscribe"u8, name);
+        if (Subscriber.TryAdd(name, kind))
+            server.Channels.Subscribe(ChannelHub.ScopeOf(ChannelScope, kind), Subscriber, name, kind == SubscriptionKind.Pattern);
+        Subscriber.WriteSubscription(Writer, kind, name, hasEnded: false);
     }
 
     /// <summary>
     /// Ends a subscription and writes the reply. Earlier messages are written before it.
     /// Invariant: no message of a subscription follows the reply that ends it (RespPubSubTests).
     /// </summary>
-    public void Unsubscribe(byte[] name, bool isPattern)
+    public void Unsubscribe(byte[] name, SubscriptionKind kind)
     {
-        if (Subscriber.TryRemove(name, isPattern))
-            server.Channels.Unsubscribe(ChannelScope, Subscriber, name, isPattern);
+        if (Subscriber.TryRemove(name, kind))
+            server.Channels.Unsubscribe(ChannelHub.ScopeOf(ChannelScope, kind), Subscriber, name, kind == SubscriptionKind.Pattern);
         while (Subscriber.TryWrite(Writer))
         {
         }
 
-        Subscriber.WriteSubscription(Writer, isPattern ? "punsubscribe"u8 : "unsubscribe"u8, name);
+        Subscriber.WriteSubscription(Writer, kind, name, hasEnded: true);
     }
 
     /// <summary>Writes a command to the cluster's audit log if the client is an administrator; else returns null.</summary>
     public AuditAction? BeginAudit(string command) => Grant is { IsAdministrator: true } grant
         ? server.Administration.Trail?.Begin(grant.Name, RemoteAddress, command.Split(' ')[0], $"{command} of tenant {Tenant}") : null;
 
-    public Publication Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> payload)
+    public Publication Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> payload, SubscriptionKind kind)
     {
-        var publication = server.Channels.Publish(ChannelScope, channel, payload);
+        var publication = server.Channels.Publish(ChannelHub.ScopeOf(ChannelScope, kind), channel, payload);
         PauseTask = server.Channels.WaitUntilSent(payload.Length, server.Clock) ?? PauseTask;
         return publication;
     }
@@ -468,10 +470,12 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     {
         _tokenUse?.Dispose();
         (_tokenUse, Grant) = (null, null);
-        foreach (var name in Subscriber.Channels)
-            server.Channels.Unsubscribe(ChannelScope, Subscriber, name, isPattern: false);
-        foreach (var pattern in Subscriber.Patterns)
-            server.Channels.Unsubscribe(ChannelScope, Subscriber, pattern, isPattern: true);
+        foreach (var kind in Subscriber.Kinds)
+        {
+            foreach (var name in Subscriber.NamesOf(kind))
+                server.Channels.Unsubscribe(ChannelHub.ScopeOf(ChannelScope, kind), Subscriber, name, kind == SubscriptionKind.Pattern);
+        }
+
         Subscriber.Clear();
         if (_limiter is not { } limiter)
             return;

@@ -95,11 +95,12 @@ internal sealed class ServerContext(IOperationExecutor executor, IKeyRouter keys
 
     public ScanCursors Cursors { get; } = new(ScanCursors.CreateFirst());
 
-    /// <summary>Returns the answer to a question of another node: a published message, a script, or the search for a cursor.</summary>
+    /// <summary>Returns the answer to a question of another node: a published message, or the search for a cursor, scripts or subscribers.</summary>
     public byte[] AnswerNode(ReadOnlySpan<byte> question) => question switch
     {
         [CursorExchange.Mark, ..] => CursorExchange.Answer(Cursors, question),
         [IScripts.Mark, ..] => Scripts?.Answer(question) ?? [],
+        [SubscriptionSurvey.Mark, ..] => SubscriptionSurvey.Answer(Channels, question),
         _ => Publication.EncodeAnswer(Channels.Receive(question)),
     };
 

@@ -10,36 +10,22 @@ internal static class ChannelRows
     [
         Subscribe("subscribe", "Subscribes to channels."),
         Subscribe("psubscribe", "Subscribes to all channels that match patterns."),
-        OnNode("unsubscribe", -1, Subscription, "pubsub", "Ends subscriptions to channels.", PubSubCommands.Unsubscribe) with
+        OnNode("ssubscribe", -2, Subscription, "pubsub", "Subscribes to sharded channels.", PubSubCommands.Subscribe) with
         {
             IsAllowedWhileSubscribed = true,
         },
-        OnNode("punsubscribe", -1, Subscription, "pubsub", "Ends subscriptions to patterns.", PubSubCommands.Unsubscribe) with
-        {
-            IsAllowedWhileSubscribed = true,
-        },
-        OnNode("publish", 3, AlwaysFast, "pubsub", "Sends a message to the subscribers of a channel.", PubSubCommands.Publish) with
-        {
-            Encode = PubSubCommands.PublishInTransaction,
-            AskNodes = PubSubCommands.PublishToNodes,
-            AsksNodesWhen = PubSubCommands.AsksNodes,
-            NeedsGroupWhen = static (_, _) => false,
-            HasNoKeys = true,
-            NeedsWriteAccess = true,
-            IsSlowWhen = PubSubCommands.IsSlow,
-        },
-        Container("pubsub", "pubsub", "Describes the subscriptions on this node.",
+        Unsubscribe("unsubscribe", "Ends subscriptions to channels."),
+        Unsubscribe("punsubscribe", "Ends subscriptions to patterns."),
+        Unsubscribe("sunsubscribe", "Ends subscriptions to sharded channels."),
+        Publish("publish", "Sends a message to the subscribers of a channel."),
+        Publish("spublish", "Sends a message to the subscribers of a sharded channel."),
+        Container("pubsub", "pubsub", "Describes the subscriptions on all nodes.",
         [
-            Subcommand("pubsub|channels", -2, Always, "[<pattern>]", "Lists the channels that have subscribers.", PubSubCommands.ListChannels) with
-            {
-                IsSlow = true,
-            },
-            Subcommand("pubsub|numsub", -2, Always,
-                "[<channel> ...]", "Counts the subscribers of channels, without patterns.", PubSubCommands.CountSubscribers) with
-            {
-                IsSlow = true,
-            },
-            Subcommand("pubsub|numpat", 2, Always, "", "Counts the patterns that have subscribers.", PubSubCommands.CountPatterns),
+            Query("pubsub|channels", -2, "[<pattern>]", "Lists the channels that have subscribers."),
+            Query("pubsub|numsub", -2, "[<channel> ...]", "Counts the subscribers of channels, without patterns."),
+            Query("pubsub|numpat", 2, "", "Counts the patterns that have subscribers."),
+            Query("pubsub|shardchannels", -2, "[<pattern>]", "Lists the sharded channels that have subscribers."),
+            Query("pubsub|shardnumsub", -2, "[<channel> ...]", "Counts the subscribers of sharded channels."),
         ]) with { Flags = AlwaysFast },
     ];
 
@@ -49,5 +35,28 @@ internal static class ChannelRows
             Encode = KeyEventCommands.Subscribe,
             NeedsGroupWhen = KeyEventCommands.HasKeyEventChannel,
             IsAllowedWhileSubscribed = true,
+        };
+
+    private static RespCommand Unsubscribe(string name, string summary) =>
+        OnNode(name, -1, Subscription, "pubsub", summary, PubSubCommands.Unsubscribe) with { IsAllowedWhileSubscribed = true };
+
+    private static RespCommand Publish(string name, string summary) =>
+        OnNode(name, 3, AlwaysFast, "pubsub", summary, PubSubCommands.Publish) with
+        {
+            Encode = PubSubCommands.PublishInTransaction,
+            AskNodes = PubSubCommands.PublishToNodes,
+            AsksNodesWhen = PubSubCommands.AsksNodes,
+            NeedsGroupWhen = static (_, _) => false,
+            HasNoKeys = true,
+            NeedsWriteAccess = true,
+            IsSlowWhen = PubSubCommands.IsSlow,
+        };
+
+    private static RespCommand Query(string name, int arity, string usage, string summary) =>
+        Subcommand(name, arity, Always, usage, summary, PubSubQueries.Write) with
+        {
+            AskNodes = PubSubQueries.AskNodes,
+            AsksNodesWhen = static (session, _) => session.Server.Channels.Nodes.HasPeers,
+            IsSlow = true,
         };
 }

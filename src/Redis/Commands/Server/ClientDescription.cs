@@ -23,7 +23,8 @@ internal static class ClientDescription
         return string.Create(
             CultureInfo.InvariantCulture,
             $"id={s.Id} addr={s.RemoteAddress} laddr={s.LocalAddress} fd={s.Descriptor} name={s.Name} age={age} idle={idle} "
-                + $"flags={FlagsOf(s)} db={s.Database} sub={subscriber.Channels.Count} psub={subscriber.Patterns.Count} ssub=0")
+                + $"flags={FlagsOf(s)} db={s.Database} sub={subscriber.Channels.Count} psub={subscriber.Patterns.Count} "
+                + $"ssub={subscriber.ShardedChannels.Count}")
             + string.Create(CultureInfo.InvariantCulture,
             $" multi={(s.MultiExec.IsOpen ? s.MultiExec.Count : -1)} qbuf={unread} qbuf-free={free} argv-mem={commands} "
                 + $"multi-mem={s.MultiExec.QueuedBytes}")

@@ -5,6 +5,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Redis.Channels;
 using RaftKv.Redis.Execution;
 using RaftKv.Redis.Protocol;
 
@@ -96,6 +97,7 @@ internal static class InfoCommand
             Line(text, "evicted_keys", 0);
             Line(text, "pubsub_channels", channels.CountChannels(subject.Session.ChannelScope));
             Line(text, "pubsub_patterns", channels.CountPatterns(subject.Session.ChannelScope));
+            Line(text, "pubsubshard_channels", channels.CountChannels(ChannelHub.ScopeOf(subject.Session.ChannelScope, SubscriptionKind.Sharded)));
         }),
         ("Replication", static (subject, text) =>
         {

@@ -27,7 +27,7 @@ internal static class KeyEventCommands
     {
         for (var i = 1; i < a.Count; i++)
         {
-            if (session.Server.Channels.GetsEvents(a[i], PubSubCommands.IsPattern(a)))
+            if (session.Server.Channels.GetsEvents(a[i], PubSubCommands.KindOf(a) == SubscriptionKind.Pattern))
                 return true;
         }
 
@@ -49,10 +49,10 @@ internal static class KeyEventCommands
 
     public static ReplyPlan Subscribe(RespSession session, RespArguments a, CommandSink sink)
     {
-        var isPattern = PubSubCommands.IsPattern(a);
-        if (PubSubCommands.DescribeRefusal(session, a, isPattern) is { } refusal)
+        var kind = PubSubCommands.KindOf(a);
+        if (PubSubCommands.DescribeRefusal(session, a, kind) is { } refusal)
             return ReplyPlan.Fail(refusal);
-        var request = new SubscriptionRequest(isPattern);
+        var request = new SubscriptionRequest(kind == SubscriptionKind.Pattern);
         for (var i = 1; i < a.Count; i++)
             request.Add(a[i].ToArray(), session.Server.Channels);
         return request.Begin(session, sink);
@@ -167,7 +167,7 @@ internal static class KeyEventCommands
                 return BeginWalk(session.KeysOf(_databases.Min), operation);
             session.Channel.Begin(silent: false);
             foreach (var name in _names)
-                session.Subscribe(name, isPattern);
+                session.Subscribe(name, isPattern ? SubscriptionKind.Pattern : SubscriptionKind.Channel);
             if (_cataloguePosition is not null)
                 FollowCatalogue(session, _cataloguePosition);
             foreach (var (database, position) in _feeds)

@@ -4,13 +4,13 @@ using RaftKv.Redis.Protocol;
 
 namespace RaftKv.Redis.Commands;
 
-/// <summary>SUBSCRIBE, UNSUBSCRIBE, PUBLISH and PUBSUB. Each tenant has its own channels.</summary>
+/// <summary>SUBSCRIBE, UNSUBSCRIBE and PUBLISH, with their forms for patterns and sharded channels. Each tenant has its own channels.</summary>
 internal static class PubSubCommands
 {
     public static void Subscribe(RespSession session, RespArguments a)
     {
-        var isPattern = IsPattern(a);
-        if (DescribeRefusal(session, a, isPattern) is { } refusal)
+        var kind = KindOf(a);
+        if (DescribeRefusal(session, a, kind) is { } refusal)
         {
             session.Writer.Error(refusal);
             return;
@@ -19,23 +19,22 @@ internal static class PubSubCommands
         // Like messages, this reply is sent even after CLIENT REPLY OFF.
         session.Channel.Begin(silent: false);
         for (var i = 1; i < a.Count; i++)
-            session.Subscribe(a[i].ToArray(), isPattern);
+            session.Subscribe(a[i].ToArray(), kind);
     }
 
     public static void Unsubscribe(RespSession session, RespArguments a)
     {
-        var isPattern = a[0].Length == "punsubscribe".Length;
-        var names = isPattern ? session.Subscriber.Patterns : session.Subscriber.Channels;
+        var kind = KindOf(a);
         session.Channel.Begin(silent: false);
         List<byte[]> ended = [];
         for (var i = 1; i < a.Count; i++)
             ended.Add(a[i].ToArray());
         if (a.Count == 1)
-            ended = [.. names];
+            ended = [.. session.Subscriber.NamesOf(kind)];
         if (ended.Count == 0)
-            session.Subscriber.WriteSubscription(session.Writer, isPattern ? "punsubscribe"u8 : "unsubscribe"u8, null);
+            session.Subscriber.WriteSubscription(session.Writer, kind, null, hasEnded: true);
         foreach (var name in ended)
-            session.Unsubscribe(name, isPattern);
+            session.Unsubscribe(name, kind);
     }
 
     public static void Publish(RespSession session, RespArguments a)
@@ -44,7 +43,7 @@ internal static class PubSubCommands
         if (a[1].Length > GlobPattern.MaxBytes)
             session.Writer.Error(ChannelTooLong(a[1].Length));
         else
-            session.Writer.Integer(session.Publish(a[1], a[2]).CountSubscribers());
+            session.Writer.Integer(session.Publish(a[1], a[2], KindOf(a)).CountSubscribers());
     }
 
     /// <summary>True if the reply to PUBLISH needs the answers of other nodes.</summary>
@@ -66,13 +65,14 @@ internal static class PubSubCommands
                 return true;
             },
             IsLocal = true,
-            Publication = session.Publish(a[1], a[2]),
+            Publication = session.Publish(a[1], a[2], KindOf(a)),
         };
     }
 
     /// <summary>True if comparing the channel with all patterns may take long.</summary>
     public static bool IsSlow(RespSession session, RespArguments a) =>
-        a.Count == 3 && a[1].Length <= GlobPattern.MaxBytes && session.Server.Channels.IsSlow(session.ChannelScope, a[1].Length);
+        a.Count == 3 && a[1].Length <= GlobPattern.MaxBytes && KindOf(a) == SubscriptionKind.Channel
+        && session.Server.Channels.IsSlow(session.ChannelScope, a[1].Length);
 
     /// <summary>PUBLISH inside MULTI: sends the message after the transaction has taken effect.</summary>
     public static ReplyPlan PublishInTransaction(RespSession session, RespArguments a, CommandSink sink) =>
@@ -83,60 +83,26 @@ internal static class PubSubCommands
                 s.Writer.Integer(plan.Messages![0].PublishOnce(s).CountSubscribers());
                 return true;
             },
-            Messages = [new QueuedMessage(a[1].ToArray(), a[2].ToArray())],
+            Messages = [new QueuedMessage(a[1].ToArray(), a[2].ToArray(), KindOf(a))],
         };
 
-    /// <summary>PUBSUB CHANNELS [pattern]: channels of this node's clients, as in Redis Cluster.</summary>
-    public static void ListChannels(RespSession session, RespArguments a)
-    {
-        if (a.Count > 3)
-        {
-            session.Writer.Error(CommandIndex.DescribeWrongSubcommand(a));
-            return;
-        }
-
-        if (a.Count == 3 && a[2].Length > GlobPattern.MaxBytes)
-        {
-            session.Writer.Error(Replies.PatternTooLong(a[2].Length));
-            return;
-        }
-
-        var pattern = a.Count == 3 ? new GlobPattern(a[2]) : null;
-        var found = session.Server.Channels.ChannelsOf(session.ChannelScope).Where(c => pattern is null || pattern.Matches(c)).ToList();
-        session.Writer.Array(found.Count);
-        foreach (var channel in found)
-            session.Writer.Bulk(channel);
-    }
-
-    /// <summary>PUBSUB NUMSUB [channel ...]</summary>
-    public static void CountSubscribers(RespSession session, RespArguments a)
-    {
-        session.Writer.Array(2L * (a.Count - 2));
-        for (var i = 2; i < a.Count; i++)
-        {
-            session.Writer.Bulk(a[i]);
-            session.Writer.Integer(session.Server.Channels.CountSubscribers(session.ChannelScope, a[i]));
-        }
-    }
-
-    /// <summary>PUBSUB NUMPAT</summary>
-    public static void CountPatterns(RespSession session, RespArguments a) =>
-        session.Writer.Integer(session.Server.Channels.CountPatterns(session.ChannelScope));
-
-    public static bool IsPattern(RespArguments a) => a[0].Length == "psubscribe".Length;
+    /// <summary>Returns the kind of subscriptions that a command of this class concerns.</summary>
+    public static SubscriptionKind KindOf(RespArguments a) =>
+        a.Is(0, "PSUBSCRIBE"u8) || a.Is(0, "PUNSUBSCRIBE"u8) ? SubscriptionKind.Pattern
+        : a.Is(0, "SPUBLISH"u8) || a.Is(0, "SSUBSCRIBE"u8) || a.Is(0, "SUNSUBSCRIBE"u8) ? SubscriptionKind.Sharded : SubscriptionKind.Channel;
 
     /// <summary>The limit exists because each node compares the channel with all its patterns on a shared thread.</summary>
     private static string ChannelTooLong(int length) => $"ERR the name of the channel has {length} bytes; the limit is {GlobPattern.MaxBytes} bytes";
 
-    public static string? DescribeRefusal(RespSession session, RespArguments a, bool isPattern)
+    public static string? DescribeRefusal(RespSession session, RespArguments a, SubscriptionKind kind)
     {
-        var bytes = session.Subscriber.SubscribedBytes;
+        var (bytes, isPattern) = (session.Subscriber.SubscribedBytes, kind == SubscriptionKind.Pattern);
         for (var i = 1; i < a.Count; i++)
         {
             if (isPattern && a[i].Length > GlobPattern.MaxBytes)
                 return Replies.PatternTooLong(a[i].Length);
             // PUBLISH refuses such a channel. Channels of keyspace notifications contain a key and may be longer.
-            if (!isPattern && a[i].Length > GlobPattern.MaxBytes && !KeyEvents.IsKeyEventChannel(a[i]))
+            if (!isPattern && a[i].Length > GlobPattern.MaxBytes && (kind == SubscriptionKind.Sharded || !KeyEvents.IsKeyEventChannel(a[i])))
                 return ChannelTooLong(a[i].Length);
             bytes += Subscriber.CostOf(a[i].Length, isPattern);
         }

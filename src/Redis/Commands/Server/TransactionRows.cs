@@ -16,7 +16,8 @@ internal static class TransactionRows
         new RespCommand("exec", 1, AlwaysNoScript, NoKeys, "transactions", "Executes the transaction as one log entry.")
         {
             IsExec = true,
-            TryPrepare = static (session, _) => !session.MultiExec.HasSources || session.Server.Scripts!.TryPrepareExec(session),
+            TryPrepare = static (session, _) =>
+                session.MultiExec.HasSources ? session.Server.Scripts!.TryPrepareExec(session) : PubSubQueries.TryPrepareExec(session),
             RunsInsideMulti = true,
             IsSlowWhen = static (session, _) => session.MultiExec.IsSlow(session),
         },

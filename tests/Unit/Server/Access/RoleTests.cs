@@ -37,6 +37,7 @@ public sealed class RoleTests
         "psubscribe", "pubsub|channels", "pubsub|help", "pubsub|numpat", "pubsub|numsub", "punsubscribe", "quit", "reset", "save", "select",
         "shutdown", "subscribe", "swapdb", "time", "unsubscribe", "unwatch", "wait", "watch",
         "xgroup|help", "xinfo|help", "eval", "evalsha", "script|exists", "script|help", "script|load",
+        "pubsub|shardchannels", "pubsub|shardnumsub", "ssubscribe", "sunsubscribe",
     ];
 
     /// <summary>The least rights of each route. A new route needs a decision.</summary>
