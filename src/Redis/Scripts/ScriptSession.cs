@@ -140,7 +140,7 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
             var bytes = 128 + _arguments.Length;
             attempt.Memory.Add(bytes);
             _job.AddMessages(messages, bytes);
-            _session.Writer.Integer(service.Server.Channels.CountSubscribers(_session.ChannelScope, a[1]));
+            _session.Writer.Integer(messages[0].CountLocalSubscribers(_session));
             return null;
         }
 

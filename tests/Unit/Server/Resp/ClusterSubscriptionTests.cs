@@ -72,6 +72,7 @@ public sealed class ClusterSubscriptionTests : IDisposable
     [InlineData(2, "SPUBLISH a hi", ":2")]
     [InlineData(3, "SPUBLISH a hi", ":2")]
     [InlineData(2, "MULTI / INCR k / SPUBLISH a hi / EXEC", "+OK +QUEUED +QUEUED *2 :1 :2")]
+    [InlineData(2, "EVAL \"return redis.call('SPUBLISH', 'a', 'hi')\" 0", ":1")]
     public async Task A_sharded_message_reaches_only_sharded_subscribers(int protocol, string commands, string replies)
     {
         RespFixture.Client[] sharded = [Listen(0, $"HELLO {protocol}", "SSUBSCRIBE a"), Listen(1, $"HELLO {protocol}", "SSUBSCRIBE a")];
