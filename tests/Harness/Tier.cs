@@ -45,7 +45,7 @@ public static class Tier
         /// <summary>The HTTP port behind nginx.</summary>
         public const string Proxy = "Wide.proxy";
 
-        /// <summary>The comparison with Redis, the import from it, and its lock libraries.</summary>
+        /// <summary>The comparison with Redis, the import from it, and some of its libraries.</summary>
         public const string Redis = "Wide.redis";
 
         /// <summary>Data, clients and programs of releases, beyond the tests of the gate.</summary>

@@ -5,7 +5,7 @@ using Xunit;
 
 namespace RaftKv.Tests.Libraries;
 
-/// <summary>A test in JavaScript or Python. Its arguments are the name of a scenario and the nodes' ports, and its exit code is the result.</summary>
+/// <summary>A test in another language. Its arguments are the name of a scenario and the nodes' ports, and its exit code is the result.</summary>
 internal sealed class ClientProgram(Servers servers, string runtime, string file)
 {
     private static readonly Dictionary<string, string> Variables = new()
@@ -22,6 +22,10 @@ internal sealed class ClientProgram(Servers servers, string runtime, string file
     public static Task<ClientProgram> ForPythonAsync(Servers servers, string module) =>
         new ClientProgram(servers, Environment.GetEnvironmentVariable("RAFTKV_PYTHON") ?? "/usr/bin/python3", $"python/with_{module}.py")
             .RequireAsync(module, "-c", $"import redis, {module}");
+
+    /// <summary>Returns the program for a gem of Ruby. Skips the test if Ruby or the gem is missing.</summary>
+    public static Task<ClientProgram> ForRubyAsync(Servers servers, string gem) =>
+        new ClientProgram(servers, "ruby", $"ruby/with_{gem}.rb").RequireAsync(gem, "-e", $"require '{gem}'");
 
     /// <summary>Runs a scenario, and returns its standard output.</summary>
     public async Task<string> RunAsync(string scenario)

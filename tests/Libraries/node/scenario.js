@@ -15,9 +15,9 @@ async function until(what, condition) {
         assert.ok(Date.now() < deadline, `two minutes have passed before ${what}`);
 }
 
-// A killed node breaks its connections. Any other error fails the test.
+// A node that is killed or stopped breaks its connections. Any other error fails the test.
 function onError(error) {
-    if (scenario === 'failover' && ['ECONNREFUSED', 'ECONNRESET', 'EPIPE'].includes(error.code)) return;
+    if (['failover', 'restart'].includes(scenario) && ['ECONNREFUSED', 'ECONNRESET', 'EPIPE'].includes(error.code)) return;
     console.error(error);
     process.exit(1);
 }
