@@ -52,9 +52,6 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
     /// <summary>True to serve reads on callers' threads.</summary>
     public bool HasLease { get; set; } = true;
 
-    /// <summary>The state that <see cref="TryGuessAtLeader"/> sees: this one, another one as at a replaced leader, or null at a follower.</summary>
-    public MemoryExecutor? GuessedAtLeader { get; set; }
-
     /// <summary>Returns the outcome of an operation that must not be applied; null to apply it.</summary>
     public Func<Operation, (OperationStatus Status, string Reason)?>? Fault { get; set; }
 
@@ -108,6 +105,11 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
     public uint? LeaderlessGroup { get; set; }
 
     public bool IsLeaderReachable(uint group) => HasLeaders && group != LeaderlessGroup;
+
+    /// <summary>What <see cref="HaveSameNodes"/> answers for all groups.</summary>
+    public bool HasSameNodes { get; set; }
+
+    public bool HaveSameNodes(uint group, uint other) => HasSameNodes;
 
     public GroupTime TimeOf(uint group) => group == PartitionRoute.Unknown.Group ? default
         : new(Math.Max(_machine.Time, Time == 0 ? DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() : Time), WallLead);
@@ -174,12 +176,6 @@ public sealed class MemoryExecutor : IOperationExecutor, IDisposable
         found = false;
         header = default;
         return HasLease && route != PartitionRoute.Unknown && _machine.Reader.TryRead(route.Partition, key, value, out found, out header);
-    }
-
-    public bool TryGuessAtLeader(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
-    {
-        (found, header) = (false, default);
-        return GuessedAtLeader is { } leader && leader._machine.Reader.TryGuess(route.Partition, key, value, out found, out header);
     }
 
     /// <summary>In manual mode: applies up to <paramref name="count"/> waiting operations as one turn.</summary>

@@ -24,13 +24,6 @@ public interface IOperationExecutor
         TryReadLocal(route, key, value, out found, out header);
 
     /// <summary>
-    /// Like <see cref="TryGuessLocal"/>, but only if this node takes itself for the leader, and also in the middle of an entry. So the record may
-    /// be outdated, or may never be committed.
-    /// </summary>
-    bool TryGuessAtLeader(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header) =>
-        TryReadLocal(route, key, value, out found, out header);
-
-    /// <summary>
     /// Like <see cref="TryReadLocal"/>, for an encoded scan. It can take milliseconds, so a shard's thread must not call it. After false, the
     /// result is undefined.
     /// </summary>
@@ -47,6 +40,9 @@ public interface IOperationExecutor
 
     /// <summary>True if this node leads a group, or is connected to its leader.</summary>
     bool IsLeaderReachable(uint group);
+
+    /// <summary>True if two groups are known to run on the same nodes, so that they lose their majorities together.</summary>
+    bool HaveSameNodes(uint group, uint other) => false;
 
     /// <summary>True if a group is not expected to answer: <see cref="DataGroup.IsGivenUp"/>. A client without data does not know that.</summary>
     bool IsGivenUp(uint group) => false;

@@ -379,10 +379,16 @@ public enum CommandKind : byte
     [SinceLevel(6)]
     RaiseRevisions = 233,
 
-    // Scripts: 240 and 241
+    // Scripts: 240 to 243
     [SinceLevel(5)]
     Expected = 240,
 
     [SinceLevel(5)]
     Rehearsal = 241,
+
+    [SinceLevel(6)]
+    OrderTime = 242,
+
+    [SinceLevel(6)]
+    NumberMessages = 243,
 }

@@ -14,6 +14,9 @@ internal sealed class TransactionFootprint
 
     public List<ReadOnlyMemory<byte>> Writes { get; init; } = [];
 
+    /// <summary>The footprints in several databases, each with its router. If there are any, they replace the other properties.</summary>
+    public List<(IKeyRouter Router, TransactionFootprint Footprint)> Databases { get; init; } = [];
+
     /// <summary>
     /// Returns the keys of each partition, by its index. The order is that in which transactions wait for their votes, which prevents deadlocks.
     /// </summary>

@@ -10,7 +10,7 @@ namespace RaftKv.Hosting.Transactions;
 /// <remarks>The next run will probably take as long as <paramref name="lastRun"/>.</remarks>
 internal sealed class TransactionReservation(TenantClient client, TransactionRetry retry, TimeSpan lastRun)
 {
-    private readonly List<int> _partitions = [];
+    private readonly List<(IKeyRouter Router, int Index)> _partitions = [];
 
     /// <summary>The number for the <see cref="EndReservationCommand"/> of the commit.</summary>
     public ulong Id { get; } = (ulong)(ClientClock.Jitter(TimeSpan.MaxValue / 1024).Ticks ^ client.Executor.Now);
@@ -22,7 +22,11 @@ internal sealed class TransactionReservation(TenantClient client, TransactionRet
     public async Task<bool> TryAcquireAsync(TransactionFootprint footprint, TimeSpan duration, CancellationToken cancellationToken)
     {
         TimeSpan? firstGrant = null;
-        foreach (var (partition, reads, writes) in footprint.Divide(client.Keys))
+        var parts = footprint.Databases.DefaultIfEmpty((Router: client.Keys, Footprint: footprint))
+            .SelectMany(static used => used.Footprint.Divide(used.Router), static (used, part) => (used.Router, Part: part))
+            .OrderBy(static used => used.Router.RouteOfPartition(used.Part.Partition) is var route ? (route.Group, route.Partition) : default)
+            .Select(static used => ((used.Router, used.Part.Partition), used.Part.Reads, used.Part.Writes));
+        foreach (var (partition, reads, writes) in parts)
         {
             _partitions.Add(partition);
             var answer = ReservationAnswer.NotYet;
@@ -36,7 +40,7 @@ internal sealed class TransactionReservation(TenantClient client, TransactionRet
 
         return _partitions.Count > 0;
 
-        ValueTask<ReservationAnswer> AskAsync(int partition, KeyCover reads, KeyCover writes, TimeSpan left)
+        ValueTask<ReservationAnswer> AskAsync((IKeyRouter Router, int Index) partition, KeyCover reads, KeyCover writes, TimeSpan left)
         {
             var operation = Rent(partition, left);
             new ReserveKeysCommand
@@ -59,17 +63,17 @@ internal sealed class TransactionReservation(TenantClient client, TransactionRet
         operation.Status == OperationStatus.Completed && operation.Result.Span is [(byte)ResultStatus.Ok, ..]
             ? (ReservationAnswer)TenantClient.ReadOk(operation).Number : ReservationAnswer.Refused;
 
-    private async Task ReleaseAsync(int partition)
+    private async Task ReleaseAsync((IKeyRouter Router, int Index) partition)
     {
         var operation = Rent(partition, TimeSpan.FromMilliseconds(ReserveKeysCommand.MaxDuration));
         EndReservationCommand.Encode(operation.Command, Id);
         await ((Task)client.RunAsync(operation, ReadAnswer, CancellationToken.None).AsTask()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    private PendingOperation<ReservationAnswer> Rent(int partition, TimeSpan timeout)
+    private PendingOperation<ReservationAnswer> Rent((IKeyRouter Router, int Index) partition, TimeSpan timeout)
     {
         var operation = client.RentWithoutQuota<ReservationAnswer>(OperationKind.Read, timeout);
-        operation.AddressPartition(client.Keys, partition);
+        operation.AddressPartition(partition.Router, partition.Index);
         return operation;
     }
 }

@@ -102,9 +102,6 @@ internal sealed class TransactionRetry(TenantClient client, long nanoseconds) : 
         return _reservation?.Id;
     }
 
-    /// <summary>A further part of the commit is sent. The time until now counts as the run of the attempt.</summary>
-    public void ContinueCommit() => _commitBegan = Elapsed;
-
     /// <summary>Waits after a failed attempt until the next one may begin.</summary>
     /// <param name="key">The key that has changed.</param>
     /// <param name="footprint">The keys to reserve; null for none.</param>

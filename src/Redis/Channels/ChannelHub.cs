@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Text;
 using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 
 namespace RaftKv.Redis.Channels;
@@ -42,6 +43,7 @@ internal sealed partial class ChannelHub(
     private readonly Lock _gate = new();
     private readonly Dictionary<string, TenantChannels> _tenants = [];
     private readonly Dictionary<string, KeyEventSetting> _settings = [];
+    private MessageOrder? _order;
     private long _waitingBytes;
 
     /// <summary>Bytes of the messages that wait for their delivery to subscribers.</summary>
@@ -49,6 +51,8 @@ internal sealed partial class ChannelHub(
 
     /// <summary>The other nodes that answer a message with the number of their subscribers.</summary>
     public NodeQuestions Nodes { get; init; } = NodeQuestions.None;
+
+    public TimeProvider Clock { get; init; } = GuardedTime.Instance;
 
     /// <summary>Each tenant's first value of <c>notify-keyspace-events</c>; null if the node was started without one.</summary>
     public KeyEventSetting? InitialSetting { get; init; }
@@ -123,19 +127,26 @@ internal sealed partial class ChannelHub(
     }
 
     /// <summary>Sends a message to all subscribers of a tenant's channel, on all nodes.</summary>
-    public Publication Publish(string tenant, ReadOnlySpan<byte> channel, ReadOnlySpan<byte> payload)
+    /// <param name="place">Null if the connection has run no script that publishes. Only nodes of feature level 6 can read a place.</param>
+    public Publication Publish(string tenant, ReadOnlySpan<byte> channel, ReadOnlySpan<byte> payload, MessagePlace? place = null)
     {
-        var name = Encoding.ASCII.GetBytes(tenant);
-        var message = PooledArrays.Allocate(5 + name.Length + channel.Length + payload.Length);
-        message[0] = (byte)name.Length;
-        name.CopyTo(message, 1);
-        BinaryPrimitives.WriteInt32LittleEndian(message.AsSpan(1 + name.Length), channel.Length);
-        channel.CopyTo(message.AsSpan(5 + name.Length));
+        var (name, start) = (Encoding.ASCII.GetBytes(tenant), place is null ? 0 : MessagePlace.Size);
+        var message = PooledArrays.Allocate(start + 5 + name.Length + channel.Length + payload.Length);
+        place?.Write(message);
+        message[start] = (byte)name.Length;
+        name.CopyTo(message, start + 1);
+        BinaryPrimitives.WriteInt32LittleEndian(message.AsSpan(start + 1 + name.Length), channel.Length);
+        channel.CopyTo(message.AsSpan(start + 5 + name.Length));
         // The subscribers of this node and the broadcast share one copy. A message may have megabytes.
-        var kept = message.AsMemory(5 + name.Length + channel.Length);
+        var kept = message.AsMemory(start + 5 + name.Length + channel.Length);
         payload.CopyTo(kept.Span);
         broadcast(message);
         var question = Nodes.AskAll(message, TimeSpan.FromSeconds(message.Length / MinRate));
+        if (place is not null && !IsSlow(tenant, channel.Length))
+            return new Publication(Receive(message), question);
+        // A slow comparison must delay its publisher, so only the number takes its place in the order.
+        if (place is not null)
+            Receive(message.AsSpan(..start));
         return new Publication(Deliver(null, tenant, channel, payload, kept, skipsWidePatterns: false), question);
     }
 
@@ -157,7 +168,7 @@ internal sealed partial class ChannelHub(
     }
 
     /// <summary>
-    /// Delivers a message of another node. Format: length of the tenant (1 byte), tenant, length of the channel (4),
+    /// Delivers a message of another node. Format: perhaps a <see cref="MessagePlace"/>, length of the tenant (1), tenant, length of the channel (4),
     /// channel, payload. Malformed messages are ignored, and an exception costs only the message: this is the thread of a shard.
     /// </summary>
     /// <returns>The number of subscribers. Those of patterns are missing if the comparison is left to the thread pool.</returns>
@@ -165,7 +176,10 @@ internal sealed partial class ChannelHub(
     {
         try
         {
-            return DeliverReceived(message);
+            if (MessagePlace.Read(message) is not { } place)
+                return DeliverReceived(message, isHeld: false);
+            var order = LazyInitializer.EnsureInitialized(ref _order, () => new MessageOrder(Receive, Clock));
+            return order.Add(place, message[MessagePlace.Size..]) ?? DeliverReceived(message[MessagePlace.Size..], isHeld: true);
         }
 #pragma warning disable CA1031 // see the summary
         catch (Exception e)
@@ -176,7 +190,8 @@ internal sealed partial class ChannelHub(
         }
     }
 
-    private int DeliverReceived(ReadOnlySpan<byte> message)
+    /// <param name="isHeld">True to count the subscribers only.</param>
+    private int DeliverReceived(ReadOnlySpan<byte> message, bool isHeld)
     {
         if (message.Length < 5 || message.Length < 5 + message[0])
             return 0;
@@ -186,7 +201,7 @@ internal sealed partial class ChannelHub(
         if (length < 0 || length > rest.Length)
             return 0;
         var channel = rest[..length];
-        return TryQueue(tenant, channel, rest[length..]) ? CountSubscribers(tenant, channel) : Deliver(tenant, channel, rest[length..]);
+        return isHeld || TryQueue(tenant, channel, rest[length..]) ? CountSubscribers(tenant, channel) : Deliver(tenant, channel, rest[length..]);
     }
 
     /// <summary>True if comparing a channel name of this length with all patterns may take long.</summary>

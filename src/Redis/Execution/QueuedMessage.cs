@@ -7,6 +7,12 @@ internal sealed class QueuedMessage(byte[] channel, byte[] payload, Subscription
 {
     private Publication? _publication;
 
+    public int Length => payload.Length;
+
+    /// <summary>Publishes the message of a script, on any thread. Its connection counts it later.</summary>
+    public void Publish(RespSession session, MessagePlace? place) =>
+        session.Server.Channels.Publish(ChannelHub.ScopeOf(session.ChannelScope, kind), channel, payload, place);
+
     /// <summary>Publishes the message at the first call.</summary>
     public Publication PublishOnce(RespSession session)
     {

@@ -154,6 +154,9 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     /// </summary>
     public string ChannelScope { get; private set; } = DefaultChannels;
 
+    /// <summary>See <see cref="MessagePlace.Sender"/>; 0 until a message of the connection's scripts has a number.</summary>
+    public ulong Sender { get; set; }
+
     public int Database { get; private set; }
 
     public IKeyRouter Keys { get; private set; } = server.Keys;
@@ -355,10 +358,13 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
 
     public Publication Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> payload, SubscriptionKind kind)
     {
-        var publication = server.Channels.Publish(ChannelHub.ScopeOf(ChannelScope, kind), channel, payload);
-        PauseTask = server.Channels.WaitUntilSent(payload.Length, server.Clock) ?? PauseTask;
+        var scope = ChannelHub.ScopeOf(ChannelScope, kind);
+        var publication = server.Channels.Publish(scope, channel, payload, Sender == 0 ? null : new MessagePlace(Sender));
+        PauseAfterMessage(payload.Length);
         return publication;
     }
+
+    public void PauseAfterMessage(int length) => PauseTask = server.Channels.WaitUntilSent(length, server.Clock) ?? PauseTask;
 
     /// <summary>
     /// Asks the other nodes, once for each command, for a cursor that this node does not have. False if their answers are missing;

@@ -15,19 +15,15 @@ internal sealed class ScriptAttempt : IDisposable
 {
     public const string TimedOut = "TRYAGAIN the script has not ended within the request timeout; nothing was changed";
 
-    /// <summary>Memory of a call and its key, beside their bytes.</summary>
-    private const int CallBytes = 512;
+    /// <summary>Memory of a call and of a key, beside their bytes.</summary>
+    private const int CallBytes = 256, KeyBytes = 256;
 
     // An attempt takes no further job above one of these.
     private const int SharedCalls = 2048, SharedBytes = 256 << 10, SharedReplay = 32;
 
-    /// <summary>Nanoseconds for which later jobs may wait for requests, while the replies of sent batches wait for these jobs.</summary>
-    private const long WaitBehindSent = 250_000_000;
-
     private readonly ServerContext _server;
     private readonly TransactionRetry _retry;
     private readonly ScriptCommit _commit;
-    private readonly bool _isLong;
     private readonly IKeyRouter?[] _routers = new IKeyRouter?[TenantDatabase.Count];
     private readonly Dictionary<uint, GroupTime> _times = [];
 
@@ -36,21 +32,20 @@ internal sealed class ScriptAttempt : IDisposable
     private int _callCount;
     private long _bytes;
     private long? _dateShift;
-    private bool _hasDates, _needsOneLogTime;
+    private bool _hasDates;
 
-    public ScriptAttempt(ServerContext server, ScriptJob first, TransactionRetry retry, bool trustsReplica, bool guessesAtLeader)
+    public ScriptAttempt(ServerContext server, ScriptJob first, TransactionRetry retry, ScriptClock clock, bool trustsReplica)
     {
         Deadline = server.Executor.Now + (retry.Left.Ticks * TimeSpan.NanosecondsPerTick);
         (_server, _retry, _commit) = (server, retry, new ScriptCommit(server.Executor, first.Watched, retry, Deadline));
-        _isLong = first.IsLong;
+        Clock = clock;
         Memory = new ScriptMemory(server.Memory, first.Session.Tenant);
-        Predictor = new ScriptPredictor(server.Executor, Keys, Memory, Deadline, trustsReplica)
-        {
-            GuessesAtLeader = guessesAtLeader && trustsReplica && !_isLong,
-        };
+        Predictor = new ScriptPredictor(server.Executor, Keys, Memory, Deadline, trustsReplica);
     }
 
     public long Deadline { get; }
+
+    public ScriptClock Clock { get; }
 
     public ScriptMemory Memory { get; }
 
@@ -86,10 +81,9 @@ internal sealed class ScriptAttempt : IDisposable
     /// <summary>Adds a call to the commit. If it is seen, <see cref="ScriptPredictor.Result"/> then has its result.</summary>
     public async ValueTask AddAsync(ScriptCall call, bool isSeen)
     {
+        var knownKeys = Keys.Count;
         var set = Keys.Link(call, isSeen);
         call.FollowsWrite = set.Writes.Count > 0;
-        if (call is { ShowsExpiry: true, FollowsWrite: true })
-            RequireOneLogTime(set);
         if (call.IsWrite)
             set.Reads?.Clear();
         else if (call.ShowsDate)
@@ -99,9 +93,7 @@ internal sealed class ScriptAttempt : IDisposable
             throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Command));
         if (_callCount++ == CommandLimits.AccessCeiling / 2)
             throw new ScriptStopException("ERR " + CommandLimits.Describe(CeilingKind.Accesses));
-        Memory.Add(CallBytes + (2L * call.Command.Length));
-        if (!isSeen && Predictor.ExpectsManyCalls && !_isLong)
-            Predictor.CopyAhead(call, set);
+        Memory.Add(CallBytes + (KeyBytes * (long)Math.Max(1, Keys.Count - knownKeys)) + (2L * call.Command.Length));
         if (!isSeen)
             set.Unapplied.Add(call);
         else if (call.IsWrite || call.ShowsDate || !Predictor.TryRepeat(call, set))
@@ -116,24 +108,25 @@ internal sealed class ScriptAttempt : IDisposable
     }
 
     /// <summary>Adds the calls of the job that has run to the commit. After false, which the first job never gets, no job may follow.</summary>
-    public bool TryEndJob()
+    public bool TryEndJob(int messages)
     {
-        var isAdded = _commit.TryAdd(_calls, Keys.EndJob());
+        foreach (var check in Clock.CreateChecks(_calls))
+        {
+            // After a conflict, only a key that is read is reserved against all writers.
+            Keys.Link(check, isSeen: true);
+            _calls.Add(check);
+        }
+
+        var isAdded = _commit.TryAdd(_calls, Keys.EndJob(), _server.Executor.FeatureLevel >= ExpectedCommand.OrderLevel ? messages : 0);
         _calls.Clear();
         return isAdded;
     }
 
-    /// <inheritdoc cref="ScriptCommit.TrySendAhead"/>
-    public void SendAhead(int calls)
+    /// <summary>Returns the keys that the next attempt should reserve, in all databases that this one has used.</summary>
+    public TransactionFootprint FindFootprint() => new()
     {
-        if (_needsOneLogTime || !_commit.TrySendAhead(calls, DateShift))
-            return;
-        Keys.OnSent(_commit.Batches[^1].FirstJob);
-        Predictor.Deadline = Math.Min(Deadline, _server.Executor.Now + WaitBehindSent);
-    }
-
-    /// <inheritdoc cref="ScriptCommit.RemoveSucceeded"/>
-    public int RemoveSucceeded(out bool hasFailed) => _commit.RemoveSucceeded(out hasFailed);
+        Databases = [.. _routers.Index().Where(static used => used.Item is not null).Select(used => (used.Item!, Keys.FindFootprint(used.Index)))],
+    };
 
     /// <summary>Replaces the commit of a run that has not ended: checks its watched keys, and its reads of the stored state.</summary>
     /// <exception cref="ScriptStopException">The check has got no answer.</exception>
@@ -159,7 +152,7 @@ internal sealed class ScriptAttempt : IDisposable
         return batch.Outcome;
     }
 
-    /// <summary>Commits the jobs that have ended, and returns the batches that are not removed, with their outcomes.</summary>
+    /// <summary>Commits the jobs that have ended, and returns their batches with their outcomes.</summary>
     public ValueTask<List<ScriptBatch>> CommitAsync() => SendAsync(_commit);
 
     public void Dispose()
@@ -172,14 +165,6 @@ internal sealed class ScriptAttempt : IDisposable
     {
         await commit.SendAsync(DateShift).ConfigureAwait(false);
         return commit.Batches;
-    }
-
-    /// <summary>A time to live that one batch sets meets the prediction of a later batch only if both are proposed together.</summary>
-    private void RequireOneLogTime(ScriptKeys.KeySet set)
-    {
-        if (set.Keys.Exists(static key => key.IsSent))
-            throw new ScriptStopException(null);
-        _needsOneLogTime = true;
     }
 
     /// <summary>Makes the times to live of earlier writes begin at the attempt's time, so that the commit stores the predicted dates.</summary>

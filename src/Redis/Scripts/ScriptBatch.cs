@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
@@ -13,22 +14,26 @@ namespace RaftKv.Redis.Scripts;
 /// <param name="firstJob">The place of its first job in the attempt.</param>
 internal sealed class ScriptBatch(ScriptCommit commit, int firstJob) : Operation
 {
-    private volatile bool _isAnswered;
-    private bool _hasEnded;
-
     public int FirstJob => firstJob;
 
     public int JobCount { get; private set; }
 
     public List<ScriptCall> Calls { get; } = [];
 
-    /// <summary>Valid once <see cref="TryEnd"/> has returned true.</summary>
+    /// <summary>Number of the messages that need numbers.</summary>
+    public uint Messages { get; private set; }
+
+    /// <summary>Valid after <see cref="End"/>.</summary>
     public CommitOutcome Outcome { get; private set; }
 
+    /// <summary>After a success: the number of the first message of its jobs; 0 if they have no numbers.</summary>
+    public long FirstMessage { get; private set; }
+
     /// <summary>Adds the calls of a job, without the reads that the batch already checks.</summary>
-    public void Add(List<ScriptCall> calls)
+    public void Add(List<ScriptCall> calls, int messages)
     {
         JobCount++;
+        Messages += (uint)messages;
         foreach (var call in calls)
         {
             var original = call.Original ?? call;
@@ -43,11 +48,14 @@ internal sealed class ScriptBatch(ScriptCommit commit, int firstJob) : Operation
         var batch = new BatchBuilder(Command, allOrNothing: true);
         foreach (var watch in watched)
             batch.AddCondition(watch.Key, watch.Revision);
+        if (Messages > 0 && Calls.Find(static call => call.IsWrite) is { } write)
+            Calls.Add(write.NumberMessages(Messages));
         foreach (var call in Calls)
         {
             scratch.Clear();
-            ExpectedCommand.Encode(scratch, call.Prediction, call.Command);
-            batch.Add(scratch.Span);
+            if (call.IsPredicted)
+                ExpectedCommand.Encode(scratch, call.Prediction, call.Command);
+            batch.Add(call.IsPredicted ? scratch.Span : call.Command);
         }
 
         if (endedReservation is not { } id)
@@ -57,24 +65,23 @@ internal sealed class ScriptBatch(ScriptCommit commit, int firstJob) : Operation
         batch.Add(scratch.Span);
     }
 
-    /// <summary>Sets the <see cref="Outcome"/> and frees the buffers. False until the operation has completed.</summary>
-    public bool TryEnd()
+    /// <summary>Sets the <see cref="Outcome"/> of the completed operation, and frees its buffers.</summary>
+    public void End()
     {
-        if (_hasEnded || !_isAnswered)
-            return _hasEnded;
         Outcome = ReadOutcome();
+        if (Outcome == default && !IsTransaction && Calls is [.., var last] && CommandEnvelope.Kind(last.Command) == CommandKind.NumberMessages)
+        {
+            var results = new CommandResult(Result.Span).Batch;
+            for (var i = 0; i < Calls.Count; i++)
+                results.MoveNext();
+            FirstMessage = results.Current.Number;
+        }
+
         Command.Dispose();
         Result.Dispose();
-        // The attempt keeps some calls, and they refer to this batch.
-        Calls.Clear();
-        return _hasEnded = true;
     }
 
-    protected override void OnCompleted()
-    {
-        _isAnswered = true;
-        commit.OnBatchCompleted();
-    }
+    protected override void OnCompleted() => commit.OnBatchCompleted();
 
     private CommitOutcome ReadOutcome()
     {
@@ -87,7 +94,10 @@ internal sealed class ScriptBatch(ScriptCommit commit, int firstJob) : Operation
         {
             ResultStatus.Ok => default,
             ResultStatus.ConditionFailed when result.FailedOnCondition => new(HasWatchFailed: true),
-            ResultStatus.ConditionFailed => new(Mispredicted: Calls[(int)result.FailedNumber]),
+            ResultStatus.ConditionFailed => Calls[(int)result.FailedNumber] is var call && call.IsPredicted ? new(Mispredicted: call)
+                : new(Mispredicted: call, LaterTime: BinaryPrimitives.ReadInt64LittleEndian(result.FailedResult.Body)),
+            // A split has separated the keys of a DEL.
+            ResultStatus.DifferentPartitions when Calls.Exists(static call => call.AreKeysApart) => new(IsDeferred: true),
             ResultStatus.QuotaExceeded or ResultStatus.StaleToken =>
                 new(Replies.Describe(TenantClient.HasFailedCommand(result) ? result.FailedResult : result), IsRefused: true),
             _ => new(Replies.Describe(result), IsRefused: result.Status is ResultStatus.LimitExceeded or ResultStatus.DifferentPartitions),
@@ -99,5 +109,6 @@ internal sealed class ScriptBatch(ScriptCommit commit, int firstJob) : Operation
 /// <param name="IsRefused">True if the error had no effect, and may concern only one of the jobs.</param>
 /// <param name="Mispredicted">A call that had another result than its script has seen. The batch had no effect.</param>
 /// <param name="IsDeferred">True if the batch has not run, because its chain has broken or its partition was split.</param>
-internal readonly record struct CommitOutcome(
-    string? Error = null, bool IsRefused = false, ScriptCall? Mispredicted = null, bool HasWatchFailed = false, bool IsDeferred = false);
+/// <param name="LaterTime">The TIME of an earlier commit, if that is why a call counts as mispredicted; otherwise null.</param>
+internal readonly record struct CommitOutcome(string? Error = null, bool IsRefused = false, ScriptCall? Mispredicted = null,
+    bool HasWatchFailed = false, bool IsDeferred = false, long? LaterTime = null);

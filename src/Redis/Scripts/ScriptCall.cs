@@ -1,5 +1,7 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Encoding;
@@ -25,8 +27,13 @@ internal sealed class ScriptCall(int job, byte[] command, int database, RequestK
 
     public bool IsWrite { get; } = !CommandEnvelope.Kind(command).IsReadOnly();
 
+    public CommandKeys Keys => CommandTable.ReadKeys(CommandEnvelope.Kind(Command), Command.AsSpan(CommandEnvelope.Size));
+
     /// <summary>False for a read of all keys, such as SCAN.</summary>
-    public bool HasKeys => !CommandTable.ReadKeys(CommandEnvelope.Kind(Command), Command.AsSpan(CommandEnvelope.Size)).IsEmpty;
+    public bool HasKeys => !Keys.IsEmpty;
+
+    /// <summary>True if a split has separated its keys since the call was made.</summary>
+    public bool AreKeysApart => new RequestKeys(address.Router) is var keys && !CommandSink.TryAddKeys(Command, ref keys);
 
     /// <summary>True if the result may depend on an earlier write of the attempt.</summary>
     public bool FollowsWrite { get; set; }
@@ -43,8 +50,11 @@ internal sealed class ScriptCall(int job, byte[] command, int database, RequestK
 
     public Prediction Prediction { get; set; }
 
+    /// <summary>False for a command that the script has not called, and that gives its TIME or its messages a place among the commits.</summary>
+    public bool IsPredicted => CommandEnvelope.Kind(Command) is not (CommandKind.OrderTime or CommandKind.NumberMessages);
+
     /// <summary>True if the script has not seen the result, and only relies on it being no error.</summary>
-    public bool IsAssumed => Prediction.Digest == 0;
+    public bool IsAssumed => IsPredicted && Prediction.Digest == 0;
 
     /// <summary>The earlier read that this one repeats without a write between them; null if there is none.</summary>
     public ScriptCall? Original { get; set; }
@@ -55,6 +65,16 @@ internal sealed class ScriptCall(int job, byte[] command, int database, RequestK
     /// <summary>False if a key is in another partition or database than the given ones.</summary>
     public bool TryAddKeys(ref RequestKeys keys) => address.Router == keys.Router
         && (address.HaveSingleHash ? keys.TryAdd(address.Hash!.Value) : HasKeys ? CommandSink.TryAddKeys(Command, ref keys) : keys.TryAddAll());
+
+    /// <summary>Returns the call that numbers messages in the partition of this write.</summary>
+    public ScriptCall NumberMessages(uint count)
+    {
+        var keys = Keys.GetEnumerator();
+        keys.MoveNext();
+        using var encoded = new PooledBuffer();
+        NumberMessagesCommand.Encode(encoded, count, keys.Current);
+        return new ScriptCall(job, encoded.Span.ToArray(), database, address);
+    }
 
     public bool TryReadScan(out ScanCommand scan)
     {

@@ -2,6 +2,8 @@ using System.Runtime.ExceptionServices;
 using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Transactions;
+using RaftKv.Redis.Channels;
 using RaftKv.Redis.Execution;
 using RaftKv.Redis.Protocol;
 
@@ -67,6 +69,8 @@ internal sealed class ScriptJob(RespSession caller, ScriptStep[] steps, WatchedR
     /// <summary>Memory of the messages that wait for the reply of the completed job.</summary>
     public override long Bytes => _keptBytes;
 
+    public int MessageCount => _messages.Count;
+
     /// <summary>Number of commands in the latest run.</summary>
     public int Calls { get; set; }
 
@@ -113,6 +117,19 @@ internal sealed class ScriptJob(RespSession caller, ScriptStep[] steps, WatchedR
         _messageBytes += bytes;
     }
 
+    /// <summary>Publishes the messages of the committed run at once: later commits wait for them, so they must not wait for a slow client.</summary>
+    /// <param name="number">The number of the first message, which is advanced; 0 if they have none.</param>
+    public void Publish(PartitionRoute route, ref long number)
+    {
+        if (number != 0 && _messages.Count > 0 && Session.Sender == 0)
+            Session.Sender = HeldKey.HashOf((uint)Session.Id, Encoding.UTF8.GetBytes(Session.Server.NodeName)) | 1;
+        foreach (var message in _messages)
+        {
+            var place = new MessagePlace(Session.Sender, ((ulong)route.Group << 32) | route.Partition, number == 0 ? 0 : number++);
+            message.Publish(Session, Session.Sender == 0 ? null : place);
+        }
+    }
+
     /// <summary>False if the reply and the messages have no room, or an earlier job of the client is deferred.</summary>
     public bool TryReserveReply() => _pending.HasRoom(_operation, int.CreateSaturating(Reply.Length + _messageBytes));
 
@@ -134,7 +151,7 @@ internal sealed class ScriptJob(RespSession caller, ScriptStep[] steps, WatchedR
     public void Complete()
     {
         _keptBytes = _messageBytes;
-        if (IsExec || _messages.Count > 0)
+        if (IsExec)
             _operation.Plan = Plan with { IsSlow = true };
         // The next job of the pipeline may take long.
         _operation.WakesConnection = true;
@@ -146,7 +163,10 @@ internal sealed class ScriptJob(RespSession caller, ScriptStep[] steps, WatchedR
         session.CountOperations(Math.Max(0, Calls - steps.Length) + (int)LuaTime.TotalMilliseconds);
         session.CountBytes(CallBytes);
         foreach (var message in _messages)
-            message.PublishOnce(session);
+        {
+            session.CountBytes(message.Length);
+            session.PauseAfterMessage(message.Length);
+        }
     }
 
     protected override bool Continue(RespSession session, RespOperation operation, ref ResultCursor results)

@@ -1,7 +1,5 @@
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Buffers;
-using RaftKv.Engine.State.Encoding;
-using RaftKv.Engine.State.Machine;
 using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Redis.Scripts;
@@ -12,13 +10,12 @@ internal sealed class ScriptKeys
     public const int NoJob = -1;
 
     private readonly Dictionary<byte[], Key>?[] _databases = new Dictionary<byte[], Key>?[TenantDatabase.Count];
-
-    // The written keys that are not sent, each with the place of its first writer.
-    private readonly Queue<(Key Key, int Job)> _unsent = [];
     private int _overwrittenJob = NoJob;
 
     /// <summary>The place of the job that runs.</summary>
     public int Job { get; private set; }
+
+    public int Count { get; private set; }
 
     public Key GetOrAdd(int database, ReadOnlySpan<byte> name)
     {
@@ -27,6 +24,7 @@ internal sealed class ScriptKeys
             return key;
         key = new Key(name.ToArray());
         key.Set.Keys.Add(key);
+        Count++;
         return keys[key.Name] = key;
     }
 
@@ -34,12 +32,10 @@ internal sealed class ScriptKeys
     public KeySet Link(ScriptCall call, bool isSeen)
     {
         KeySet? set = null;
-        foreach (var name in CommandTable.ReadKeys(CommandEnvelope.Kind(call.Command), call.Command.AsSpan(CommandEnvelope.Size)))
+        foreach (var name in call.Keys)
         {
             var key = GetOrAdd(call.Database, name);
             key.IsRead |= isSeen;
-            if (call.IsWrite && !key.IsWritten)
-                _unsent.Enqueue((key, Job));
             if (call.IsWrite && key.LastWriter != Job)
                 (_overwrittenJob, key.LastWriter) = (Math.Max(_overwrittenJob, key.LastWriter), Job);
             set = set is null || set == key.Set ? key.Set : set.Keys.Count < key.Set.Keys.Count ? key.Set.Absorb(set) : set.Absorb(key.Set);
@@ -54,13 +50,6 @@ internal sealed class ScriptKeys
         var overwritten = _overwrittenJob;
         (Job, _overwrittenJob) = (Job + 1, NoJob);
         return overwritten;
-    }
-
-    /// <summary>The writes of the first jobs are on their way to the leader.</summary>
-    public void OnSent(int jobs)
-    {
-        while (_unsent.TryPeek(out var written) && written.Job < jobs)
-            _unsent.Dequeue().Key.IsSent = true;
     }
 
     public TransactionFootprint FindFootprint(int database)
@@ -107,9 +96,6 @@ internal sealed class ScriptKeys
         public int LastWriter { get; set; } = NoJob;
 
         public bool IsWritten => LastWriter != NoJob;
-
-        /// <summary>True if a batch that writes the key has been sent.</summary>
-        public bool IsSent { get; set; }
     }
 
     /// <summary>Keys that commands have used together, such as the two lists of an LMOVE.</summary>

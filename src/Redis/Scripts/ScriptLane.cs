@@ -38,14 +38,8 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
     /// <summary>An attempt takes further jobs for at most so many nanoseconds after its first one.</summary>
     private const long TurnTime = 250_000_000;
 
-    // The first jobs of the queue, which the present attempt has run and not yet returned.
+    // The first jobs of the queue, which the present attempt has run.
     private readonly List<ScriptJob> _running = [];
-
-    // The client of each job that the present attempt has already returned.
-    private readonly List<ScriptClient> _returned = [];
-
-    // The highest number of busy rounds that a client keeps after a commit of the present attempt.
-    private int _busyRounds;
 
     // Cancels the long job that runs, until the lane or SCRIPT KILL takes it away.
     private Action? _kill;
@@ -116,9 +110,8 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
             }
         }
 
-        service.Lanes.Complete(this, _running, yielding: IsLong || _isTurnOver ? [.. _returned, .. _running.Select(static job => job.Client)] : null);
+        service.Lanes.Complete(this, _running, yielding: IsLong || _isTurnOver ? [.. _running.Select(static job => job.Client)] : null);
         _isTurnOver = false;
-        _returned.Clear();
         _running.Clear();
         // The lanes of other tenants go first.
         if (!service.Lanes.TryClose(this))
@@ -138,12 +131,12 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
             await retry.WaitAsync(default, new TransactionFootprint { Reads = keys, Writes = keys }, CancellationToken.None).ConfigureAwait(false);
         }
 
-        for (var (conflicts, overruns, assumes, guesses) = (0, 0, true, true); ; conflicts++)
+        var clock = new ScriptClock(server);
+        for (var (conflicts, overruns, assumes) = (0, 0, true); ; conflicts++)
         {
             TransactionFootprint? footprint;
             var began = retry.Elapsed;
-            _busyRounds = Math.Max(0, first.Client.BusyRounds - 1);
-            using (var attempt = new ScriptAttempt(server, first, retry, trustsReplica: conflicts < ManyConflicts, guessesAtLeader: guesses))
+            using (var attempt = new ScriptAttempt(server, first, retry, clock, trustsReplica: conflicts < ManyConflicts))
             {
                 try
                 {
@@ -152,10 +145,6 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
                 }
                 catch (ScriptStopException stop) when (stop is { Error: not null, IsFinal: false })
                 {
-                    // The check leaves out the results of writes, so these must at least come from a committed state.
-                    guesses = false;
-                    if (attempt.Predictor.HasGuessedAtLeader)
-                        continue;
                     var check = await attempt.CheckReadsAsync(first.Watched).ConfigureAwait(false);
                     if (check.HasWatchFailed)
                     {
@@ -174,7 +163,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
                 }
 
                 var batches = await attempt.CommitAsync().ConfigureAwait(false);
-                if (_returned.Count > 0 || batches[0].Outcome.Mispredicted is not { } call)
+                if (batches[0].Outcome.Mispredicted is not { } call)
                 {
                     End(batches);
                     return;
@@ -186,10 +175,12 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
                     Sometimes.Reached(Sometimes.ScriptStarved);
                 if (conflicts >= MaxSharedConflicts)
                     _running[call.Job].RequireLongRun();
+                if (batches[0].Outcome.LaterTime is { } time)
+                    clock.CatchUp(time);
                 assumes &= !call.IsAssumed;
                 ExpectConflicts(call);
                 // A client that may only read must not hold up the writers for seconds.
-                footprint = first is { IsLong: true, Session.Grant.Role: TokenRole.ReadOnly } ? null : attempt.Keys.FindFootprint(first.Database);
+                footprint = first is { IsLong: true, Session.Grant.Role: TokenRole.ReadOnly } ? null : attempt.FindFootprint();
             }
 
             await retry.WaitAsync(default, footprint, CancellationToken.None).ConfigureAwait(false);
@@ -203,17 +194,16 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         using var host = new ScriptHost(service, attempt, assumes);
         attempt.Predictor.LikelyKeys = ListWaitingKeys();
         var turnEnd = long.MaxValue;
-        while (TryReturnCommitted(attempt) && service.Lanes.Peek(this, _running.Count) is { } job)
+        while (service.Lanes.Peek(this, _running.Count) is { } job)
         {
-            if (_returned.Count + _running.Count == 1)
+            if (_running.Count == 1)
                 turnEnd = service.Server.Executor.Now + TurnTime;
             _isTurnOver = service.Server.Executor.Now > turnEnd;
             if (_isTurnOver)
                 break;
             var isFirst = _running.Count == 0;
-            if (!isFirst && (job.RunsAlone || _running[0].RunsAlone || _returned.Count + _running.Count == _sharedJobs || attempt.IsFull))
+            if (!isFirst && (job.RunsAlone || _running[0].RunsAlone || _running.Count == _sharedJobs || attempt.IsFull))
                 break;
-            attempt.SendAhead(service.Lanes.CallsSentAhead);
             // A new lane begins with one job, and the others arrive while it runs.
             attempt.Predictor.ExpectsManyCalls = service.Lanes.Peek(this, 3) is not null;
             var hasRun = false;
@@ -226,7 +216,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
                         await RunLongAsync(host, job).ConfigureAwait(false);
                     else
                         await host.RunAsync(job, CancellationToken.None).ConfigureAwait(false);
-                    hasRun = job.TryReserveReply() && attempt.TryEndJob();
+                    hasRun = job.TryReserveReply() && attempt.TryEndJob(job.MessageCount);
                 }
             }
             catch (Exception) when (!isFirst)
@@ -250,21 +240,6 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         }
 
         return true;
-    }
-
-    /// <summary>Returns the jobs of the batches that have succeeded meanwhile to their connections. False if a batch has failed.</summary>
-    private bool TryReturnCommitted(ScriptAttempt attempt)
-    {
-        if (attempt.RemoveSucceeded(out var hasFailed) is > 0 and var count)
-        {
-            var jobs = _running[..count];
-            _running.RemoveRange(0, count);
-            _returned.AddRange(jobs.Select(static job => job.Client));
-            jobs.ForEach(OnCommitted);
-            service.Lanes.Complete(this, jobs, yielding: null);
-        }
-
-        return !hasFailed;
     }
 
     /// <summary>Lists the declared keys of the job that runs, and of the jobs behind it.</summary>
@@ -292,16 +267,17 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
     /// <summary>Ends the jobs up to the first batch that must run again. No batch behind that one has had an effect.</summary>
     private void End(List<ScriptBatch> batches)
     {
+        var busyRounds = Math.Max(0, _running[0].Client.BusyRounds - 1);
         foreach (var batch in batches)
         {
-            var outcome = batch.Outcome;
-            if (outcome.IsDeferred || outcome.Mispredicted is not null || (outcome.IsRefused && _returned.Count + _running.Count > 1))
+            var (outcome, message) = (batch.Outcome, batch.FirstMessage);
+            if (outcome.IsDeferred || outcome.Mispredicted is not null || (outcome.IsRefused && _running.Count > 1))
             {
-                KeepWaiting(batch.FirstJob - _returned.Count, outcome);
+                KeepWaiting(batch.FirstJob, outcome);
                 return;
             }
 
-            foreach (var job in CollectionsMarshal.AsSpan(_running).Slice(batch.FirstJob - _returned.Count, batch.JobCount))
+            foreach (var job in CollectionsMarshal.AsSpan(_running).Slice(batch.FirstJob, batch.JobCount))
             {
                 if (outcome.HasWatchFailed)
                     job.ReplaceReply().NullArray();
@@ -310,17 +286,19 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
                 else if (outcome.Error is { } error)
                     job.ReplaceReply().Error(error);
                 else
-                    OnCommitted(job);
+                    OnCommitted(job, batch, busyRounds, ref message);
             }
         }
 
         _sharedJobs = Math.Min(2 * _sharedJobs, MaxSharedJobs);
     }
 
-    private void OnCommitted(ScriptJob job)
+    /// <param name="message">The number of the job's first message, and then of the next job's; 0 if they have none.</param>
+    private void OnCommitted(ScriptJob job, ScriptBatch batch, int busyRounds, ref long message)
     {
+        job.Publish(batch.Route, ref message);
         job.Client.Deadline = service.Server.Executor.Now + service.Server.RequestTimeoutNanoseconds;
-        job.Client.BusyRounds = Math.Min(job.Client.BusyRounds, _busyRounds);
+        job.Client.BusyRounds = Math.Min(job.Client.BusyRounds, busyRounds);
     }
 
     /// <summary>Leaves the jobs from a place on to the next round.</summary>
@@ -331,7 +309,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         for (var i = from; i < _running.Count && outcome.IsRefused; i++)
             _running[i].SharedRefusal = outcome.Error;
         _running.RemoveRange(from, _running.Count - from);
-        (_sharedJobs, _isTurnOver) = (Math.Clamp(2 * (_returned.Count + from), MinSharedJobs, MaxSharedJobs), true);
+        (_sharedJobs, _isTurnOver) = (Math.Clamp(2 * from, MinSharedJobs, MaxSharedJobs), true);
     }
 
     private void ExpectConflicts(ScriptCall mispredicted)

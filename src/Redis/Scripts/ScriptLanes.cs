@@ -24,9 +24,6 @@ internal sealed class ScriptLanes
 
     public ScriptGarbage Garbage { get; set; } = ScriptGarbage.Current;
 
-    /// <summary>An attempt sends its batches whenever they have so many calls, while it runs further jobs. At least 1.</summary>
-    public int CallsSentAhead { get; set; } = 512;
-
     public void Add(ScriptJob job)
     {
         var keys = job.DeclaredKeys;

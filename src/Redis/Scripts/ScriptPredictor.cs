@@ -21,9 +21,6 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
 {
     private const int MaxLoadedKeys = 64;
 
-    /// <summary>Bytes that an attempt reads for <see cref="CopyAhead"/>, and the room that one such copy needs beside its key.</summary>
-    private const int MaxAheadBytes = 256 << 10, AheadRoom = 16 << 10;
-
     private const int MaxKeptReads = 8, MaxKeptResultBytes = 256;
 
     /// <summary>Cost of a rehearsal and of each of its writes, as a number of copied records.</summary>
@@ -38,18 +35,6 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
 
     // The time at which the first of the current groups was asked.
     private long _currentAt;
-
-    // Bytes of the values that were read without a request, and those of them that CopyAhead has read.
-    private long _localBytes, _aheadBytes;
-
-    /// <summary>The time at which a request fails.</summary>
-    public long Deadline { get; set; } = deadline;
-
-    /// <summary>True to read the replica of a leader as it is, if it cannot serve a linearizable read at once.</summary>
-    public bool GuessesAtLeader { get; init; }
-
-    /// <summary>True after such a read. An error that no commit checks may then come from a state that was outdated or never committed.</summary>
-    public bool HasGuessedAtLeader { get; private set; }
 
     /// <summary>The highest number of writes that one rehearsal has repeated.</summary>
     public int LongestReplay { get; private set; }
@@ -86,17 +71,6 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
         }
 
         return false;
-    }
-
-    /// <summary>Copies the key of a write that needs no prediction, if that is cheap. It is too late once the write is sent.</summary>
-    public void CopyAhead(ScriptCall call, ScriptKeys.KeySet set)
-    {
-        if (set.Keys is not [{ IsCopied: null } key] || _aheadBytes >= MaxAheadBytes || !memory.TryAdd(key.Name.Length + AheadRoom))
-            return;
-        memory.Remove(key.Name.Length + AheadRoom);
-        var before = _localBytes;
-        TryLoadLocally(call, key);
-        _aheadBytes += _localBytes - before;
     }
 
     /// <summary>Sets <see cref="Result"/> and the call's prediction.</summary>
@@ -158,17 +132,9 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
     {
         _result.Clear();
         var route = call.Address.Route;
-        if (key.IsSent)
-            return false;
         if (!executor.TryReadLocal(route, key.Name, _result, out var isFound, out var header)
             && !(_currentGroups.Contains(route.Group) && executor.TryGuessLocal(route, key.Name, _result, out isFound, out header)))
-        {
-            if (!GuessesAtLeader || !executor.TryGuessAtLeader(route, key.Name, _result, out isFound, out header))
-                return false;
-            HasGuessedAtLeader = true;
-        }
-
-        _localBytes += _result.Length;
+            return false;
         key.IsCopied = !isFound || KeyCopy.IsShort(header.Kind, _result.Span);
         key.Set.NeedsReplica |= key.IsCopied is false;
         if (isFound && key.IsCopied is true)
@@ -187,7 +153,7 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
         var address = call.Address;
         foreach (var name in LikelyKeys.Take(MaxLoadedKeys))
         {
-            if (address.TryAdd(name) && keys.GetOrAdd(call.Database, name) is { IsCopied: null, IsSent: false } key && !wanted.Contains(key))
+            if (address.TryAdd(name) && keys.GetOrAdd(call.Database, name) is { IsCopied: null } key && !wanted.Contains(key))
                 wanted.Add(key);
         }
 
@@ -210,15 +176,12 @@ internal sealed class ScriptPredictor(IOperationExecutor executor, ScriptKeys ke
 
     private async ValueTask QueryAsync(ScriptCall call, List<ScriptKeys.Key> used, ScriptCall[] commands, uint maxRecords)
     {
-        // The replica may or may not have applied a write that is sent. The job begins the next attempt.
-        if (used.Exists(static key => key.IsSent))
-            throw new ScriptStopException(null);
         var group = call.Address.Route.Group;
         var isStale = trustsReplica && _currentGroups.Contains(group);
         if (_currentGroups.Count == 0)
             _currentAt = executor.Now;
         var operation = PendingOperation<bool>.Rent();
-        (operation.Kind, operation.Deadline) = (isStale ? OperationKind.StaleRead : OperationKind.Read, Deadline);
+        (operation.Kind, operation.Deadline) = (isStale ? OperationKind.StaleRead : OperationKind.Read, deadline);
         // If a split has taken one of the other keys away, its prediction is wrong once.
         operation.Address(call.Address.Router, call.Address.Hash!.Value);
         RehearsalCommand.Encode(operation.Command, call.Prediction.Time, used.Select(static key => key.Name), maxRecords);

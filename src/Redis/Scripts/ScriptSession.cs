@@ -21,6 +21,8 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
     /// <summary>Memory for each byte that a step keeps: the bytes may double before it reserves again, and its reply copies them.</summary>
     private const int StepCopies = 16;
 
+    private const int MaxKeysOfCall = 16;
+
     private readonly CommandSink _sink = new() { CanUndo = false };
     private readonly PooledBuffer _reply = new(), _arguments = new();
     private readonly List<ArgumentRange> _ranges = [];
@@ -42,6 +44,7 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
     public void Begin(ScriptJob job)
     {
         _job = job;
+        attempt.Clock.BeginJob();
         _session ??= new RespSession(service.Server, job.Session.Clients, 0, "", "");
         _session.ActFor(job.Session);
         _session.Channel.Connect(_reply);
@@ -126,12 +129,17 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
             return refusal;
         if (command.EncodeInMulti is not { } encode)
         {
-            if (command.Name != "time" || !TryWriteGroupTime(step))
+            if (command.Name == "time")
+                WriteTime(step);
+            else
                 command.Handle!(_session, a);
             return null;
         }
 
-        _sink.Begin(_operation.Command, isOnePartition: false, isExec: true);
+        // A queue removes each old job with a DEL of a few keys. As one call, that costs less, but ties the predictions for these keys together.
+        var keys = new RequestKeys(_session.Keys);
+        var isOneCall = _job.IsLong && command.Name is "del" or "unlink" && a.Count <= 1 + MaxKeysOfCall && command.TryAddKeys(a, ref keys);
+        _sink.Begin(_operation.Command, isOnePartition: isOneCall, isExec: true);
         var plan = encode(_session, a, _sink);
         if (plan.Error is not null || _sink.ConditionCount > 0)
             return plan.Error ?? NotAllowed;
@@ -148,18 +156,13 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
         return null;
     }
 
-    /// <summary>Answers TIME if this node's clock is wrong. Scripts compute expiry dates from it, and keys expire by their group's time.</summary>
-    private bool TryWriteGroupTime(ScriptStep step)
+    private void WriteTime(ScriptStep step)
     {
         var keys = _session.Keys;
-        var time = service.Server.Executor.TimeOf(keys.RouteOf(step.Keys.Count > 0 ? keys.HashOf(step.Keys[0]) : 0).Group);
-        var date = time.ToWall(time.Now);
-        if (time.Now == 0 || Math.Abs(date - service.Server.Clock.GetUtcNow().ToUnixTimeMilliseconds()) < GroupTime.LargestIgnoredLead)
-            return false;
+        var time = attempt.Clock.Read(keys.RouteOf(step.Keys.Count > 0 ? keys.HashOf(step.Keys[0]) : 0).Group);
         _session.Writer.Array(2);
-        _session.Writer.Bulk((date / 1000).ToString(CultureInfo.InvariantCulture));
-        _session.Writer.Bulk((date % 1000 * 1000).ToString(CultureInfo.InvariantCulture));
-        return true;
+        _session.Writer.Bulk((time / 1_000_000).ToString(CultureInfo.InvariantCulture));
+        _session.Writer.Bulk((time % 1_000_000).ToString(CultureInfo.InvariantCulture));
     }
 
     private string? DescribeRefusal(ScriptStep step, RespCommand command, RespArguments a)
@@ -264,7 +267,7 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
     private async Task LoadRoutesAsync()
     {
         var (turn, failure) = (new PoolTurn(), (Refusal?)null);
-        _session.Keys.Refresh(attempt.Predictor.Deadline, refusal =>
+        _session.Keys.Refresh(attempt.Deadline, refusal =>
         {
             failure = refusal;
             service.Requests.Clock.Continue(turn);

@@ -163,6 +163,8 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.Watch] = new(into => WatchCommand.Encode(into, 0, 1 << 20, isWhole: false, [])),
         [CommandKind.Batch] = new(into => EncodeBatch(into, PutNumber, AppendText)),
         [CommandKind.Expected] = new(RehearsalTests.Expect(AppendText, new Prediction(Time: 1))),
+        [CommandKind.OrderTime] = new(into => new OrderTimeCommand { First = 1, Last = 2, Horizon = 9, Key = "text"u8 }.Encode(into)),
+        [CommandKind.NumberMessages] = new(into => NumberMessagesCommand.Encode(into, 2, "text"u8)),
         [CommandKind.Rehearsal] = new(RehearsalTests.Rehearse(AppendText)),
         [CommandKind.Required] = new(into => EncodeRequired(into, AppendText)),
         [CommandKind.GroupBatch] = new(into => GroupBatchCommand.Encode(into, BothPartitions(AppendText))),

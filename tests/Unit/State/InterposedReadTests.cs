@@ -63,16 +63,6 @@ public sealed class InterposedReadTests : IDisposable
     }
 
     [Fact]
-    public void A_guess_during_a_change_of_several_records_returns_the_stored_record()
-    {
-        var isFound = false;
-        _state.AfterWrite = () => isFound |= _machine.Reader.TryGuess(0, "a"u8, _value, out var found, out _) && found;
-        Apply(1_000, into => Batch(into, "a", "b"));
-        Assert.True(isFound);
-        Assert.False(_machine.Reader.TryGuess(7, "a"u8, _value, out _, out _));
-    }
-
-    [Fact]
     public void A_read_during_a_change_of_several_records_fails()
     {
         var gaveUp = false;

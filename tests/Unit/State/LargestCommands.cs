@@ -59,7 +59,7 @@ internal static class LargestCommands
         or CommandKind.WatchGroup or CommandKind.DeleteListed or CommandKind.FenceTransaction
         or CommandKind.QueuePoll or CommandKind.QueueCancel or CommandKind.SetWallLead or CommandKind.StreamImport
         or CommandKind.QueueRemove or CommandKind.QueueComplete or CommandKind.ConfirmResults or CommandKind.SetMemoryCeiling
-        or CommandKind.ReserveKeys or CommandKind.EndReservation or CommandKind.QueueMeasure
+        or CommandKind.ReserveKeys or CommandKind.EndReservation or CommandKind.QueueMeasure or CommandKind.OrderTime or CommandKind.NumberMessages
         // Its work follows the number of partitions, and no client can send it.
         or CommandKind.RaiseRevisions
         // Other threads read the frozen state of a cut.

@@ -137,6 +137,12 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
 
     public bool IsLeaderReachable(uint group) => _replicas.Directory.TryGet(group, out var entry) && entry.View.IsLeaderReachable;
 
+    public bool HaveSameNodes(uint group, uint other) =>
+        Groups is var map && map.Find(group) is { Former.Count: 0 } first && map.Find(other) is { Former.Count: 0 } second
+        && first.Replicas.Count == second.Replicas.Count && first.Replicas.All(second.Replicas.Contains) && !HasHalted(group) && !HasHalted(other);
+
+    private bool HasHalted(uint group) => _replicas.Directory.TryGet(group, out var entry) && entry.View.HaltedAt != 0;
+
     public PartitionRoute DefaultRoute => Groups.DefaultRoute;
 
     // During a move of replicas, the group can have a majority that the catalogue does not show yet.
@@ -342,15 +348,7 @@ public sealed class NodeRuntime : IOperationExecutor, IAsyncDisposable
     public bool TryGuessLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
     {
         (found, header) = (false, default);
-        return _replicas.Directory.TryGet(route.Group, out var entry)
-            && entry.View.TryGuess(route.Partition, key, isWithinEntry: false, value, out found, out header);
-    }
-
-    public bool TryGuessAtLeader(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
-    {
-        (found, header) = (false, default);
-        return _replicas.Directory.TryGet(route.Group, out var entry) && entry.View.Leader == Configuration.Self
-            && entry.View.TryGuess(route.Partition, key, isWithinEntry: true, value, out found, out header);
+        return _replicas.Directory.TryGet(route.Group, out var entry) && entry.View.TryGuess(route.Partition, key, value, out found, out header);
     }
 
     public ulong ReadLocalStamp(uint group) => _replicas.Directory.TryGet(group, out var entry) ? entry.View.ReadStamp(_clock.Now) : 0;

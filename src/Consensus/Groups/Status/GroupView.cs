@@ -241,14 +241,13 @@ public sealed class GroupView(uint group, StateMachine? machine)
         return false;
     }
 
-    /// <summary>See <see cref="IOperationExecutor.TryGuessLocal"/> and <see cref="IOperationExecutor.TryGuessAtLeader"/>.</summary>
-    internal bool TryGuess(uint partition, ReadOnlySpan<byte> key, bool isWithinEntry, PooledBuffer value, out bool found, out RecordHeader header)
+    /// <summary>See <see cref="IOperationExecutor.TryGuessLocal"/>.</summary>
+    internal bool TryGuess(uint partition, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
     {
         (found, header) = (false, default);
         try
         {
-            return HasReplica && !IsNew && (isWithinEntry ? Machine.Reader.TryGuess(partition, key, value, out found, out header)
-                : Machine.Reader.TryRead(partition, key, value, out found, out header, canWait: false));
+            return HasReplica && !IsNew && Machine.Reader.TryRead(partition, key, value, out found, out header, canWait: false);
         }
         catch (Exception e) when (IsUnreadable(e))
         {

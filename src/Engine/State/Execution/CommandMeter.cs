@@ -9,7 +9,6 @@ internal sealed class CommandMeter(SlicedState work)
     /// <summary>Bytes of runs that have no cost. The few runs at the ends of a list or stream are mostly overwritten in place.</summary>
     private const int FreeRunBytes = 4 << 10;
 
-    private int _accesses;
     private long _runBytes;
     private long _passedBytes;
     private long _longestWrite;
@@ -28,10 +27,14 @@ internal sealed class CommandMeter(SlicedState work)
     public CeilingKind Exceeded { get; private set; }
 
     /// <summary>True while at least half of each ceiling is left. Commands that can continue in the next entry stop when it turns false.</summary>
-    public bool HasRoom => _accesses < CommandLimits.AccessCeiling / 2 && ReadBytes < CommandLimits.ReadCeiling / 2
+    public bool HasRoom => Accesses < CommandLimits.AccessCeiling / 2 && ReadBytes < CommandLimits.ReadCeiling / 2
         && WrittenBytes < CommandLimits.WriteCeiling / 2 && Memory < MaxMemory / 2;
 
-    public int AccessesLeft => CommandLimits.AccessCeiling - _accesses;
+    public int Accesses { get; private set; }
+
+    public int MaxAccesses { get; set; } = CommandLimits.AccessCeiling;
+
+    public int AccessesLeft => MaxAccesses - Accesses;
 
     /// <summary>The command's <see cref="MemoryCeiling"/>, if it has one.</summary>
     public long MaxMemory { get; set; } = long.MaxValue;
@@ -42,12 +45,12 @@ internal sealed class CommandMeter(SlicedState work)
     public long LongestRead { get; private set; }
 
     /// <summary>The longest value does not count. It cannot be sent in parts, and a refusal would keep it at the head of its list.</summary>
-    private long Memory => MemoryCeiling.Estimate(ReadBytes - _passedBytes - LongestRead, WrittenBytes - _longestWrite, _accesses);
+    private long Memory => MemoryCeiling.Estimate(ReadBytes - _passedBytes - LongestRead, WrittenBytes - _longestWrite, Accesses);
 
     public void Reset()
     {
-        (ReadBytes, WrittenBytes, _runBytes, _accesses, IsExceeded) = (0, 0, 0, 0, false);
-        (_passedBytes, LongestRead, _longestWrite, MaxMemory) = (0, 0, 0, long.MaxValue);
+        (ReadBytes, WrittenBytes, _runBytes, Accesses, IsExceeded) = (0, 0, 0, 0, false);
+        (_passedBytes, LongestRead, _longestWrite, MaxMemory, MaxAccesses) = (0, 0, 0, long.MaxValue, CommandLimits.AccessCeiling);
     }
 
     /// <summary>Makes room for the next step of a commit, which no ceiling may refuse. The ceilings have limited its vote.</summary>
@@ -74,10 +77,10 @@ internal sealed class CommandMeter(SlicedState work)
     /// <summary>Counts accesses to records, or one command of a batch. Returns false if there are too many.</summary>
     public bool CountAccess(int accesses = 1)
     {
-        if (!IsExceeded && (_accesses += accesses) > CommandLimits.AccessCeiling)
+        if (!IsExceeded && (Accesses += accesses) > MaxAccesses)
             Exceed(CeilingKind.Accesses);
         // Elements of small collections and staged records take time too, but never reach the store.
-        work.Expect(_accesses + (TouchedBytes / SlicedState.BytesPerWork));
+        work.Expect(Accesses + (TouchedBytes / SlicedState.BytesPerWork));
         return Fits();
     }
 

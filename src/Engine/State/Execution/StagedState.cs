@@ -82,6 +82,16 @@ internal sealed class StagedState(SlicedState state) : IGroupState
         return taken;
     }
 
+    /// <summary>Lets the writes reach the store until <see cref="Resume"/>, which gets the returned value.</summary>
+    public bool Suspend()
+    {
+        var wasActive = IsActive;
+        IsActive = false;
+        return wasActive;
+    }
+
+    public void Resume(bool wasActive) => IsActive = wasActive;
+
     public bool Read(Space space, ReadOnlySpan<byte> key, PooledBuffer value, out RecordHeader header)
     {
         if (FindStaged(space, key) is not { } change)

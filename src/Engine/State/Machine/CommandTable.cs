@@ -122,6 +122,8 @@ public static class CommandTable
         RequiredCommand.Definition,
         ExpectedCommand.Define(Find),
         RehearsalCommand.Define(Find),
+        OrderTimeCommand.Definition,
+        NumberMessagesCommand.Definition,
         GroupBatchCommand.Definition,
         PrepareTransactionCommand.Definition,
         ReadTransactionCommand.Definition,

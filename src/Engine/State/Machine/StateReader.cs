@@ -75,17 +75,6 @@ public sealed class StateReader
         return undisturbed;
     }
 
-    /// <summary>
-    /// Reads a whole record as it is stored at this moment, also in the middle of an entry that may be undone. The record may have expired.
-    /// Returns false instead of waiting for the disk, and if a transaction hides the key.
-    /// </summary>
-    public bool TryGuess(uint partition, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
-    {
-        (found, header) = (false, default);
-        return _partitions.FindServed(partition) is { IsPaused: false } && !_holds.IsHiddenFromReaders(HeldKey.HashOf(partition, key))
-            && TryReadRecord(partition, key, value, out found, out header, canWait: false);
-    }
-
     /// <summary>True if <see cref="TryRead"/> of a user key needs no disk: see <see cref="IGroupState.IsInMemory"/>.</summary>
     public bool IsInMemory(uint partition, ReadOnlySpan<byte> key) =>
         key.Length > CommandLimits.KeyCeiling || _machine.State.IsInMemory(new Space(partition, Keyspace.User), key);

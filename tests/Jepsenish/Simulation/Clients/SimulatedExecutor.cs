@@ -61,8 +61,7 @@ internal sealed class SimulatedExecutor(Process process) : IOperationExecutor
     public bool TryGuessLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header) =>
         Node.TryGuessLocal(route, key, value, out found, out header);
 
-    public bool TryGuessAtLeader(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header) =>
-        Node.TryGuessAtLeader(route, key, value, out found, out header);
+    public bool HaveSameNodes(uint group, uint other) => Node.HaveSameNodes(group, other);
 
     public GroupTime TimeOf(uint group) => Node.TimeOf(group);
 

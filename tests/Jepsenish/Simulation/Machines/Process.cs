@@ -356,9 +356,6 @@ internal sealed class Process : IProcess
                 WatchKeys = routes => (from, stopped) => new KeyChanges(_cluster, this, group).WatchAsync(routes, from, stopped),
             };
             server = new RespServer(context, Simulator.Continue);
-            // Few attempts of a simulation have hundreds of calls. With an odd seed, each batch is sent as soon as it is complete.
-            if (_cluster.Options.Seed % 2 == 1)
-                ((ScriptService)context.Scripts!).Lanes.CallsSentAhead = 1;
             _servers.Add(group, server);
         }
 

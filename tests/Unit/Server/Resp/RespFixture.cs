@@ -131,7 +131,7 @@ internal sealed class RespFixture : IDisposable
         Executor.Dispose();
     }
 
-    private sealed class Request : Operation
+    internal sealed class Request : Operation
     {
         protected internal override void OnCompleted()
         {

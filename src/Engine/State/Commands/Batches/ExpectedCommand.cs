@@ -12,6 +12,12 @@ namespace RaftKv.Engine.State.Commands.Batches;
 /// </summary>
 public static class ExpectedCommand
 {
+    /// <summary>The records that a batch of such commands may access, unless it is a vote. It must still have fewer commands than any batch.</summary>
+    public const int AccessCeiling = 4 * CommandLimits.AccessCeiling;
+
+    /// <summary>First feature level with <see cref="AccessCeiling"/>, <see cref="OrderTimeCommand"/> and <see cref="NumberMessagesCommand"/>.</summary>
+    public const int OrderLevel = 6;
+
     /// <summary>Appends a command to <paramref name="into"/> that wraps an encoded one.</summary>
     public static void Encode(PooledBuffer into, Prediction prediction, ReadOnlySpan<byte> command)
     {
@@ -65,6 +71,8 @@ public static class ExpectedCommand
         if (expected.Time <= 0 || !(context.MayWrite || command.Traits.HasFlag(CommandTraits.ReadOnly)))
             return false;
         var (result, start) = (context.Reply.Buffer, context.Reply.Buffer.Length);
+        if (context.Level >= OrderLevel && !context.Staged.IsActive)
+            context.Meter.MaxAccesses = AccessCeiling;
         context.ScriptTime = expected.Time;
         Run(context, command, body);
         context.ScriptTime = 0;
