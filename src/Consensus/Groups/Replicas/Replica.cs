@@ -354,6 +354,7 @@ internal sealed class Replica : IReplicaAccess
     {
         _sighting.BeforeWake();
         HeldWrites.OnPeerDisconnected(peer);
+        Transactions.OnPeerDisconnected();
         Core.OnPeerDisconnected(peer, _context.Now);
         _leaderSearch.OnPeerDisconnected(peer);
     }

@@ -34,6 +34,9 @@ internal sealed class TransactionMonitor(Replica replica, ShardContext context)
 
     private const long CheckInterval = 100_000_000;
 
+    /// <summary>Nanoseconds after the loss of a peer at which all prepared transactions are overdue, because it may have coordinated them.</summary>
+    private const long AfterLoss = 30_000_000;
+
     /// <summary>
     /// Maximum number of committed transactions that are recovered and forgotten at once. A node that dies under load
     /// leaves thousands, and each costs a few entries.
@@ -46,6 +49,9 @@ internal sealed class TransactionMonitor(Replica replica, ShardContext context)
     // When each transaction was first seen, by the current check and by the one before.
     private Dictionary<VoteId, long> _seen = [];
     private Dictionary<VoteId, long> _seenBefore = [];
+
+    // When a peer was last lost, and when the transactions become overdue for that reason.
+    private long _lostAt = long.MinValue, _overdueAt = long.MaxValue;
 
     /// <summary>Monotonic time of the next check.</summary>
     public long NextDeadline { get; private set; } = long.MaxValue;
@@ -75,6 +81,14 @@ internal sealed class TransactionMonitor(Replica replica, ShardContext context)
     {
         Gate.OnLeadershipChanged();
         ScheduleCheck();
+        if (_lostAt > context.Now - RecoverAfter)
+            ScheduleEarlyRecovery();
+    }
+
+    public void OnPeerDisconnected()
+    {
+        _lostAt = context.Now;
+        ScheduleEarlyRecovery();
     }
 
     /// <summary>Checks the transactions if a check is due.</summary>
@@ -86,9 +100,16 @@ internal sealed class TransactionMonitor(Replica replica, ShardContext context)
 
     private void ScheduleCheck() => NextDeadline = Math.Min(NextDeadline, context.Now + CheckInterval);
 
+    private void ScheduleEarlyRecovery()
+    {
+        if (replica.Core.Role == RaftRole.Leader)
+            NextDeadline = Math.Min(NextDeadline, _overdueAt = context.Now + AfterLoss);
+    }
+
     private void CheckOverdue(long now)
     {
-        NextDeadline = long.MaxValue;
+        var isEarly = now >= _overdueAt;
+        NextDeadline = _overdueAt = isEarly ? long.MaxValue : _overdueAt;
         if (replica.Core.Role != RaftRole.Leader)
         {
             _seen.Clear();
@@ -99,6 +120,8 @@ internal sealed class TransactionMonitor(Replica replica, ShardContext context)
         _seen.Clear();
         foreach (var transaction in replica.Machine.Prepared)
         {
+            if (isEarly)
+                _seenBefore[transaction.Vote] = Math.Min(_seenBefore.GetValueOrDefault(transaction.Vote, now), now - RecoverAfter);
             if (IsOverdue(transaction.Vote, now, RecoverAfter) && _recovering.Add(transaction.Vote))
                 StartRecovery(transaction, isCommitted: false, _recovering);
         }
@@ -111,7 +134,7 @@ internal sealed class TransactionMonitor(Replica replica, ShardContext context)
         }
 
         if (_seen.Count > 0)
-            NextDeadline = now + CheckInterval;
+            ScheduleCheck();
     }
 
     private bool IsOverdue(VoteId vote, long now, long patience)
