@@ -40,6 +40,9 @@ public static class Sometimes
     public const string JointEntered = "a joint configuration is appended";
     public const string JointLeft = "a joint configuration ends";
     public const string RemovedLeaderWent = "a removed leader transfers its leadership and stops";
+    public const string SharedRequestRan = "commands of a pipeline take effect with one entry";
+    public const string SharedTransactionRan = "commands of a pipeline take effect as one transaction";
+    public const string SharedRequestFailed = "a request with several commands of a pipeline fails";
     public const string ScriptStarved = "a script is mispredicted again and again";
     public const string LargeWriteWaits = "a large write waits for those of other partitions";
     public const string LongEntryWaits = "a long entry has waited in the log for those of other groups";

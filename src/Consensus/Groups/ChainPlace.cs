@@ -6,6 +6,9 @@ namespace RaftKv.Consensus.Groups;
 /// <param name="IsRead">True if the command changes nothing. The operation's kind is still <see cref="OperationKind.Write"/>.</param>
 public readonly record struct ChainPlace(OperationChain? Chain, long Position, uint MaxResultBytes, bool IsRead)
 {
+    /// <summary>Number of the following places that the operation takes too, because it carries their commands.</summary>
+    public int FurtherPlaces { get; init; }
+
     public bool HasPredecessor => Position > 0;
 
     /// <summary>Returns the place of a write that has only a limit for its result. No write that needs its order may follow it.</summary>

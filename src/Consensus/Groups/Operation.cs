@@ -479,6 +479,18 @@ public abstract class Operation
         ReturnToCaller();
     }
 
+    /// <summary>Completes another operation, which was not submitted because this one has carried its command. It has its result.</summary>
+    /// <param name="number">The place of its command in this operation's batch.</param>
+    protected void CompletePart(Operation part, int number, OperationStatus status)
+    {
+        ArgumentNullException.ThrowIfNull(part);
+        (part.Status, part.Request, part.NeededBytes, part._groupsOfResults) = (status, Request, 0, null);
+        (part.Refusal, part.Defect) = status == Status ? (Refusal, Defect) : default;
+        if (status == OperationStatus.Completed && GroupOf(number) is var group && group != part.Group)
+            part.SetRoute(part.Route with { Group = group });
+        part.OnCompleted();
+    }
+
     /// <summary>Ends the operation after an exception, so that a defect costs its caller the request, and no shard.</summary>
     internal void CompleteAfterDefect(Exception defect)
     {

@@ -51,7 +51,7 @@ public sealed class OperationChain
                 new CommandLink(distance, place.MaxResultBytes, place.IsRead).WriteTo(operation.Command.WritableSpan);
             }
 
-            _lastPosition = place.Position;
+            _lastPosition = place.Position + place.FurtherPlaces;
             _lastRequest = request;
             return true;
         }

@@ -50,6 +50,8 @@ internal sealed class StartingExecutor : IOperationExecutor
     /// <inheritdoc/>
     public bool IsGivenUp(uint group) => _node?.IsGivenUp(group) ?? false;
 
+    public bool HaveSameNodes(uint group, uint other) => _node?.HaveSameNodes(group, other) ?? false;
+
     public bool IsLostForGood(uint group) => _node?.IsLostForGood(group) ?? false;
 
     /// <inheritdoc/>

@@ -44,12 +44,14 @@ internal sealed record ChangePage(IReadOnlyList<(ulong Revision, IReadOnlyList<C
         return new ChangePage(entries, through);
     }
 
-    /// <summary>Reads the changes of an entry. A batch can change a key several times. Only the last change was ever visible.</summary>
+    /// <summary>Reads the changes of an entry. Of a transaction's changes to a key, only the last one was ever visible.</summary>
     private static List<Change> ReadEntry(ReadOnlySpan<byte> encoded, EntryReader read, bool hasEvents)
     {
-        var changes = new List<Change>();
+        var (changes, ownCommands) = (new List<Change>(), (HashSet<int>?)null);
         for (var keys = new ChangedKeys(encoded); keys.MoveNext();)
         {
+            if (keys.Events is [.., (byte)KeyEvent.NextCommand])
+                (ownCommands ??= []).Add(changes.Count);
             changes.Add(new Change((ChangeType)keys.Kind, keys.Key.ToArray(), keys.Kind == ChangeKind.Put ? read(keys.Value, keys.Header) : null)
             {
                 Events = hasEvents ? keys.Events.ToArray() : null,
@@ -59,9 +61,14 @@ internal sealed record ChangePage(IReadOnlyList<(ulong Revision, IReadOnlyList<C
         if (changes.Count == 1 || hasEvents)
             return changes;
         changes.RemoveRange(0, Math.Max(0, changes.FindLastIndex(c => c.Type == ChangeType.Cleared)));
-        var last = new Dictionary<ReadOnlyMemory<byte>, int>(changes.Count, BytesComparer.Instance);
+        var (last, isReplaced) = (new Dictionary<ReadOnlyMemory<byte>, int>(changes.Count, BytesComparer.Instance), new bool[changes.Count]);
         for (var i = 0; i < changes.Count; i++)
+        {
+            if (last.TryGetValue(changes[i].Key, out var earlier))
+                isReplaced[earlier] = ownCommands?.Contains(i) is not true;
             last[changes[i].Key] = i;
-        return [.. changes.Where((c, i) => c.Type == ChangeType.Cleared || last[c.Key] == i)];
+        }
+
+        return [.. changes.Where((c, i) => c.Type == ChangeType.Cleared || !isReplaced[i])];
     }
 }

@@ -3,8 +3,9 @@ using RaftKv.Consensus.Groups;
 namespace RaftKv.Redis.Execution;
 
 /// <summary>
-/// The chains of a connection that has only writes in flight. A write with a limit for its result may be undone and repeated, so all later
-/// writes to its partition are chained behind it. Other partitions have other keys, and need no order with it. Used by its connection only.
+/// The chains of a connection that has only writes in flight. A write with a limit for its result, or in a shared request, may be undone
+/// and repeated, so all later writes to its partition are chained behind it. Other partitions have other keys, and need no order with it. Used by its
+/// connection only.
 /// </summary>
 /// <remarks>Invariant: all chains belong to one layout of partitions, so two writes on a key are never in different chains.</remarks>
 internal sealed class PartitionChains(ResultLimits limits)
@@ -20,7 +21,7 @@ internal sealed class PartitionChains(ResultLimits limits)
     /// <summary>Ends all chains. No operation may be in flight.</summary>
     public void Clear() => _chains.Clear();
 
-    /// <summary>Records the chain of the first write that has a limit.</summary>
+    /// <summary>Records the chain of the first write that may be repeated.</summary>
     public void AddFirst(RespOperation write)
     {
         _layout = write.Router?.Layout;
@@ -30,7 +31,8 @@ internal sealed class PartitionChains(ResultLimits limits)
     }
 
     /// <summary>Gives a write behind others its place. False if it has to wait for them.</summary>
-    public bool TryAdd(RespOperation write)
+    /// <param name="needsChain">True if the write may share a request.</param>
+    public bool TryAdd(RespOperation write, bool needsChain)
     {
         var partition = 0u;
         if ((!IsEmpty && !TryFindPartition(write, out partition)) || !limits.TryChoose(write, isRead: false, out var limit))
@@ -39,7 +41,7 @@ internal sealed class PartitionChains(ResultLimits limits)
         {
             write.Place = chain.Append(limit, isRead: false);
         }
-        else if (limit > 0)
+        else if (limit > 0 || needsChain)
         {
             while (_reused.Count <= _chains.Count)
                 _reused.Add(new OperationChain());

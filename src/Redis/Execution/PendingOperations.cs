@@ -42,6 +42,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     private const long SlowAfter = 100_000_000;
 
     private readonly Stack<RespOperation> _free = new();
+    private readonly RequestSharing _sharing = new(executor, results);
 
     // End of the list, which begins at First and is linked by RespOperation.Following.
     private RespOperation? _last;
@@ -84,7 +85,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
 
     public bool AreAllDone => _prepared == 0 && Volatile.Read(ref _inFlight) == 0;
 
-    public PipelineOrder Order { get; } = new(executor, results);
+    public PipelineOrder Order => field ??= new(executor, results, _sharing, () => First!);
 
     public long CommandBytes => _commandBytes;
 
@@ -117,6 +118,10 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
             _valueWrites++;
         _commandBytes += operation.Command.Length + operation.ReplyBytes;
         _arguments += operation.Arguments;
+        // After a timeout, each command is refused or sent for itself.
+        if (_refusesUntil == long.MinValue || executor.Now >= _refusesUntil)
+            _sharing.Classify(operation);
+        var previous = _last is { Stage: OperationStage.Prepared } ? _last : null;
         if (_last is null)
             First = operation;
         else
@@ -127,7 +132,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
         {
             Order.Begin(operation);
         }
-        else if (!Order.TryJoin(operation))
+        else if (!Order.TryJoin(operation, previous))
         {
             operation.IsHeldBack = true;
             operation.Stage = OperationStage.Done;
@@ -164,6 +169,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     /// <summary>Call it when all received commands were executed.</summary>
     public void OnInputEnded()
     {
+        Order.OnInputEnded();
         if (Count == 0)
             _refusesUntil = long.MinValue;
     }
@@ -171,8 +177,11 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     /// <summary>Submits the prepared operations in their order.</summary>
     public void Submit()
     {
+        if (_defers && _prepared == 0 && Order.AreWrites && !AreAllDone)
+            RepeatEndedChains();
         if (_prepared == 0)
             return;
+        Order.Close(_firstPrepared!);
         var now = executor.Now;
         var deadline = now + timeoutNanoseconds;
         // Counted first, because the first operation may complete before the last one is submitted.
@@ -184,6 +193,12 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
             {
                 if (operation.Stage != OperationStage.Prepared)
                     continue;
+                if (operation.Carrier is { } carrier)
+                {
+                    Submit(carrier, deadline);
+                    continue;
+                }
+
                 operation.Deadline = deadline + operation.Plan.ExtraTimeout;
                 operation.WakesConnection = _prepared == 1;
                 operation.Stage = OperationStage.InFlight;
@@ -200,6 +215,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
         {
             // Out of memory. The earlier operations belong to shards, including their buffers.
             operation.Stage = OperationStage.Prepared;
+            operation.Carrier?.Parts.ForEach(static part => part.Stage = OperationStage.Prepared);
             Interlocked.Add(ref _inFlight, -_prepared);
             throw;
         }
@@ -221,10 +237,10 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     public void OnCompleted(RespOperation operation)
     {
         ResultLimits.OnCompleted(operation);
-        if (operation.Place.Chain is not null)
+        if (operation.Place.Chain is not null || operation.Place.IsRead || operation is { CanShare: true, Status: OperationStatus.Deferred })
             OnChainedCompleted(operation);
         CountResult(operation.CountedBytes);
-        EndFlight(operation, operation.WakesConnection);
+        EndFlight(operation, operation.WakesConnection || (operation.IsHeldBack && operation.Kind == OperationKind.Write));
     }
 
     /// <summary>Keeps a completed operation in flight until other nodes have answered a question.</summary>
@@ -280,6 +296,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
         }
 
         _answeredSinceDeferral++;
+        _sharing.Release(operation);
         results.Leave(operation);
         results.OnWritten(operation);
         if (operation.Status is OperationStatus.Unavailable or OperationStatus.OutcomeUnknown && executor.Now >= operation.Deadline)
@@ -295,8 +312,8 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     }
 
     /// <summary>
-    /// Submits deferred operations again when none is in flight: about twice as many as were answered since the last time.
-    /// The first one is always allowed, because later results cannot be written before it.
+    /// Submits deferred operations again when none is in flight. Of those with results of unknown length, these are about twice as many as were
+    /// answered since the last time. The first one is always allowed, because later results cannot be written before it.
     /// </summary>
     public void ResubmitDeferred()
     {
@@ -314,7 +331,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
                 {
                     Order.Begin(operation);
                 }
-                else if (_prepared == most || !Order.TryJoin(operation))
+                else if ((_prepared >= most && HasUnknownLength(operation)) || !Order.TryJoin(operation, previous: null))
                 {
                     _hasDeferred = true;
                     return;
@@ -365,6 +382,41 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
             operation.Release();
     }
 
+    private static bool HasUnknownLength(RespOperation operation) => operation.WrittenKey is null || operation.ReturnsValue;
+
+    /// <summary>Prepares the cancelled writes of each chain that has ended, so that they do not wait for a write to another key.</summary>
+    private void RepeatEndedChains()
+    {
+        HashSet<OperationChain> open = [];
+        for (var operation = First; operation is not null; operation = operation.Following)
+        {
+            // An ordinary write that begins a chain is never repeated.
+            if (operation.Place is { Chain: { } chain } place && (operation.Stage == OperationStage.Done
+                    ? operation is { IsDeferred: true, ReturnsValue: true }
+                    : place.HasPredecessor || operation.ReturnsValue || operation.Carrier is not null))
+                open.Add(chain);
+        }
+
+        for (var operation = First; operation is not null; operation = operation.Following)
+        {
+            if (operation is not { Stage: OperationStage.Done, IsDeferred: true, Place.Chain: { } chain } || open.Contains(chain))
+                continue;
+            Unchain(operation);
+            operation.IsHeldBack = false;
+            Prepare(operation);
+        }
+    }
+
+    private void Submit(SharedRequest request, long deadline)
+    {
+        var count = request.Parts.Count;
+        foreach (var part in request.Parts)
+            (part.Deadline, part.WakesConnection, part.Stage) = (deadline, false, OperationStage.InFlight);
+        (request.Deadline, request.Parts[0].WakesConnection) = (deadline, _prepared == count);
+        executor.Submit(request);
+        _prepared -= count;
+    }
+
     private bool IsSlow(RespOperation operation) => executor.Now > operation.Deadline - operation.Plan.ExtraTimeout - timeoutNanoseconds + SlowAfter;
 
     /// <summary>An operation without a route, such as a transaction, needs the catalogue or groups that are not known here.</summary>
@@ -378,7 +430,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
             operation.Kind = OperationKind.Read;
         if (operation.Status == OperationStatus.Deferred || (operation.Place.IsRead && operation.Status == OperationStatus.Unavailable))
         {
-            operation.IsHeldBack = true;
+            (operation.IsHeldBack, operation.CanShare) = (true, false);
             _defers = true;
         }
     }
@@ -389,6 +441,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     /// </summary>
     private void Unchain(RespOperation operation)
     {
+        _sharing.Release(operation);
         if (operation.Place.IsRead)
         {
             CountResult(-operation.CountedBytes);

@@ -3,15 +3,17 @@ using RaftKv.Consensus.Groups;
 namespace RaftKv.Redis.Execution;
 
 /// <summary>
-/// Decides which operations of a connection may be in flight together: only reads, only writes, only questions to nodes, only scripts, or one
-/// <see cref="OperationChain"/> of reads and writes on one partition. Any other operation waits for the replies. Used by its connection only.
+/// Decides which operations of a connection may be in flight together: only reads, only writes, only questions to nodes, only scripts, one
+/// <see cref="OperationChain"/> of reads and writes on one partition, or one <see cref="SharedRequest"/> of them on several. Any other operation waits
+/// for the replies. Used by its connection only.
 /// </summary>
 /// <remarks>
 /// Invariant: a read and a write take effect in the order of their commands, whatever their keys. So do two operations with a command between
 /// them that the node answers itself, such as MULTI (MixedPipelineTests).
 /// Invariant: no write on its keys passes a write that its limit has undone, see <see cref="PartitionChains"/> (ResultRoomTests).
 /// </remarks>
-internal sealed class PipelineOrder(IOperationExecutor executor, ResultLimits limits)
+/// <param name="findFirst">Returns the first unanswered operation.</param>
+internal sealed class PipelineOrder(IOperationExecutor executor, ResultLimits limits, RequestSharing sharing, Func<RespOperation> findFirst)
 {
     private enum Mode
     {
@@ -26,6 +28,9 @@ internal sealed class PipelineOrder(IOperationExecutor executor, ResultLimits li
         /// <summary>One write, which can begin a chain or be followed by ordinary writes.</summary>
         ChainStart,
         Chain,
+
+        /// <summary>Reads and writes that travel as one transaction.</summary>
+        Shared,
     }
 
     /// <summary>More reads in a row cost more as log entries than the wait for one commit.</summary>
@@ -33,6 +38,9 @@ internal sealed class PipelineOrder(IOperationExecutor executor, ResultLimits li
 
     /// <summary>Number of writes that are chained after the connection last needed a chain.</summary>
     private const int ChainedWrites = 1024;
+
+    /// <summary>A transaction costs about as much as so many waits for a commit.</summary>
+    private const int WaitsOfTransaction = 2;
 
     private readonly PartitionChains _partitionChains = new(limits);
     private OperationChain? _chain;
@@ -42,7 +50,16 @@ internal sealed class PipelineOrder(IOperationExecutor executor, ResultLimits li
     private int _readsInRow;
     private int _writesToChain;
 
+    // All operations in flight, as long as none of them is submitted and they could travel as one transaction; otherwise null.
+    private SharedRequest? _waiting;
+
+    // Waits for another partition since the input last ended. With enough of them, the connection uses transactions until one is too short.
+    private int _waits;
+    private bool _hasWaited, _usesTransactions;
+
     public bool AreQuestions => _mode == Mode.Questions;
+
+    public bool AreWrites => _mode == Mode.Writes;
 
     public bool AreScripts => _mode == Mode.Scripts;
 
@@ -57,6 +74,11 @@ internal sealed class PipelineOrder(IOperationExecutor executor, ResultLimits li
         _followsLocalCommand = false;
         _readsInRow = 0;
         _partitionChains.Clear();
+        _usesTransactions |= _hasWaited && ++_waits >= WaitsOfTransaction;
+        _hasWaited = false;
+        DropWaiting();
+        if (_usesTransactions && operation is { CanShare: true, WrittenKey: not null } && executor.IsLeaderReachable(operation.Group))
+            _waiting = sharing.Begin(operation, spansPartitions: true);
         var beginsChain = _mode == Mode.Writes && _writesToChain > 0 && operation.CanBeChained;
         if (!(beginsChain || operation.ReturnsValue) || !executor.SupportsChains)
             return;
@@ -72,14 +94,74 @@ internal sealed class PipelineOrder(IOperationExecutor executor, ResultLimits li
     /// <summary>The node has answered a command itself while operations were in flight.</summary>
     public void OnLocalCommand() => _followsLocalCommand = true;
 
+    /// <summary>All received commands were executed.</summary>
+    public void OnInputEnded() => _waits = 0;
+
     /// <summary>
-    /// True if a command has to wait for the operations in flight. If a chain would save that wait, the next writes begin one.
+    /// True if a command has to wait for the operations in flight. If a chain or a transaction would save that wait, the next writes begin one.
     /// </summary>
-    public bool MustWait(OperationKind kind, PartitionRoute route, bool canBeChained) =>
-        !FitsChain(kind, route, canBeChained) && !NeedsNoOrder(kind);
+    public bool MustWait(OperationKind kind, PartitionRoute route, bool canBeChained)
+    {
+        if (FitsChain(kind, route, canBeChained) || NeedsNoOrder(kind)
+            || (canBeChained && _waiting is { IsFull: false } && _waiting.CanSpan(route.Group)))
+            return false;
+        _hasWaited |= canBeChained && route != _lastRoute && _mode is Mode.Writes or Mode.ChainStart or Mode.Chain;
+        return true;
+    }
 
     /// <summary>Adds an operation to those in flight. False if it has to wait for them.</summary>
-    public bool TryJoin(RespOperation operation)
+    /// <param name="previous">The operation before it, unless that is submitted; otherwise null.</param>
+    public bool TryJoin(RespOperation operation, RespOperation? previous)
+    {
+        if (_mode != Mode.Shared && TryJoinInOrder(operation, previous))
+        {
+            if (_waiting?.TryAdd(operation) is false)
+                DropWaiting();
+            return true;
+        }
+
+        return _waiting is not null && TryJoinTransaction(operation);
+    }
+
+    /// <summary>Ends the time in which operations can share a request, because the prepared ones are submitted.</summary>
+    public void Close(RespOperation firstPrepared)
+    {
+        if (_mode == Mode.Shared && _waiting is { } transaction)
+        {
+            (_waiting, _usesTransactions) = (null, transaction.Alternations > 0);
+            sharing.Close(transaction);
+            return;
+        }
+
+        DropWaiting();
+        if (firstPrepared.Following is not null && (_mode == Mode.Chain || !_partitionChains.IsEmpty))
+            sharing.Combine(firstPrepared);
+    }
+
+    private void DropWaiting()
+    {
+        if (_waiting is not null)
+            sharing.Return(_waiting);
+        _waiting = null;
+    }
+
+    private bool TryJoinTransaction(RespOperation operation)
+    {
+        var isRead = operation.Kind != OperationKind.Write;
+        if (!operation.CanShare || !limits.TryChoose(operation, isRead, out var limit))
+            return false;
+        operation.Place = new ChainPlace(null, 0, limit, isRead);
+        if (!_waiting!.TryAdd(operation))
+        {
+            limits.Leave(operation);
+            return false;
+        }
+
+        (operation.Kind, _mode) = (OperationKind.Write, Mode.Shared);
+        return true;
+    }
+
+    private bool TryJoinInOrder(RespOperation operation, RespOperation? previous)
     {
         if (operation.Plan.IsLocal)
             return AreQuestions;
@@ -91,7 +173,14 @@ internal sealed class PipelineOrder(IOperationExecutor executor, ResultLimits li
             return true;
         if (!NeedsNoOrder(operation.Kind))
             return false;
-        if ((operation.ReturnsValue || !_partitionChains.IsEmpty) && executor.SupportsChains && !_partitionChains.TryAdd(operation))
+        var mayShare = _mode != Mode.Reads && operation.CanShare && previous is { CanShare: true }
+            && (previous.WritesElements || previous.WrittenKey != operation.WrittenKey);
+        if (mayShare && previous!.Place.Chain is null)
+            _partitionChains.TryAdd(previous, needsChain: true);
+        else if (mayShare && _partitionChains.IsEmpty)
+            _partitionChains.AddFirst(previous!);
+        if ((operation.ReturnsValue || !_partitionChains.IsEmpty) && executor.SupportsChains && !_partitionChains.TryAdd(operation, mayShare)
+            && (operation.ReturnsValue || !RequestSharing.MayPassChains(operation, findFirst())))
             return false;
         if (_mode == Mode.ChainStart)
             _mode = Mode.Writes;
@@ -104,7 +193,7 @@ internal sealed class PipelineOrder(IOperationExecutor executor, ResultLimits li
 
     private bool FitsChain(OperationKind kind, PartitionRoute route, bool canBeChained)
     {
-        if (_mode is Mode.Reads or Mode.Questions or Mode.Scripts or Mode.Transaction || !canBeChained)
+        if (_mode is Mode.Reads or Mode.Questions or Mode.Scripts or Mode.Transaction or Mode.Shared || !canBeChained)
             return false;
         var needsOrder = kind != OperationKind.Write || _followsLocalCommand || _readsInRow > 0;
         if (route != _lastRoute)

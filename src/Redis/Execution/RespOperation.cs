@@ -91,6 +91,18 @@ internal sealed class RespOperation(PendingOperations pending) : Operation
     /// <summary>True for a command with one step on keys of one partition, which can be in an <see cref="OperationChain"/>.</summary>
     public bool CanBeChained { get; set; }
 
+    /// <summary>True if the command may travel in a <see cref="SharedRequest"/>.</summary>
+    public bool CanShare { get; set; }
+
+    /// <summary>If the command <see cref="CanShare"/>: the hash of the key that it writes, or null for a read.</summary>
+    public ulong? WrittenKey { get; set; }
+
+    /// <summary>If the command <see cref="CanShare"/>: true if it changes a collection, whose changes have no value in a watch.</summary>
+    public bool WritesElements { get; set; }
+
+    /// <summary>The request that carries this operation as its first one; otherwise null.</summary>
+    public SharedRequest? Carrier { get; set; }
+
     /// <summary>True if the operation has not run, and waits for the replies before it: its chain broke, or it could not join them.</summary>
     public bool IsHeldBack { get; set; }
 
@@ -120,7 +132,8 @@ internal sealed class RespOperation(PendingOperations pending) : Operation
         HasWaited = false;
         ReturnsValue = false;
         HasDates = false;
-        CanBeChained = false;
+        CanBeChained = CanShare = false;
+        WrittenKey = null;
         IsHeldBack = false;
         PrecedesLocalCommand = false;
         ReplyBytes = LackedBytes = 0;

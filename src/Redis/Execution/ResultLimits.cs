@@ -74,6 +74,9 @@ internal sealed class ResultLimits(MemoryAccount account, Action wake) : IDispos
         return true;
     }
 
+    /// <summary>True if the limit of an operation's result will need no allotment.</summary>
+    public bool ExpectsShort(RespOperation operation) => Guess(operation) <= RespOperation.UncountedResultBytes;
+
     /// <summary>Reserves the memory for a result of this length, without waiting.</summary>
     /// <param name="isNext">True if no other reply of the connection comes before this one.</param>
     public bool TryReserve(RespOperation operation, long resultBytes, bool isNext)

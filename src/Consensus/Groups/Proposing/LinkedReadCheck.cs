@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
@@ -22,19 +23,9 @@ internal sealed class LinkedReadCheck(StateMachine machine, int maxWork, FairQue
     // Time of the last turn in which a trial was expensive in spite of its estimate. That turn makes no further trial.
     private long _expensiveAt = long.MinValue;
 
-    /// <summary>
-    /// Returns the command to propose: a cancelled copy for a slow linked read, otherwise the command itself. The leader cannot simply refuse
-    /// the read, because an earlier copy of it may have run. The session then answers with that result.
-    /// </summary>
-    public ReadOnlySpan<byte> CancelIfSlow(ReadOnlySpan<byte> command, PooledBuffer scratch, long now)
-    {
-        if (CommandLink.Of(command) is not { IsRead: true } link || IsShortGet(command) || TryRun(command, link.MaxResultBytes, scratch, now))
-            return command;
-        scratch.Clear();
-        scratch.Write(command);
-        (link with { Distance = 0 }).WriteTo(scratch.WritableSpan);
-        return scratch.Span;
-    }
+    /// <summary>True for a linked read that is slow, and for a <see cref="SharedBatch"/> with a read that needs the disk.</summary>
+    public bool IsSlow(ReadOnlySpan<byte> command, PooledBuffer scratch, long now) => CommandLink.Of(command) is { IsRead: true } link
+        ? !IsShortGet(command) && !TryRun(command, link.MaxResultBytes, scratch, now) : CommandBatches.IsShared(command) && ReadsFromDisk(command);
 
     /// <summary>Runs a read on the present state. False if it needs the disk or slices, or touches too many bytes.</summary>
     public bool TryRun(ReadOnlySpan<byte> command, uint maxResultBytes, PooledBuffer result, long now)
@@ -64,6 +55,22 @@ internal sealed class LinkedReadCheck(StateMachine machine, int maxWork, FairQue
             var route = new PartitionRoute(machine.State.Group, CommandEnvelope.Partition(command));
             queue.ChargeRead(route, CommandEnvelope.Kind(command), startedAt, touched);
         }
+    }
+
+    private bool ReadsFromDisk(ReadOnlySpan<byte> command)
+    {
+        CommandBatches.TryRead(command, out var batches);
+        while (batches.TryReadNext(out var partition, out var batch))
+        {
+            foreach (var (kind, body) in batch)
+            {
+                if (kind == CommandKind.Get && GetCommand.TryRead(body, out var get)
+                    && (machine.IsInSlices || !machine.Reader.IsInMemory(partition, get.Key)))
+                    return true;
+            }
+        }
+
+        return false;
     }
 
     /// <summary>True for a read of one short value in memory, which needs no trial.</summary>

@@ -104,7 +104,10 @@ internal sealed class Proposals(
         LackedMemory = !Growth.TryAdmit(command, out var growth, out var isRefused);
         if (LackedMemory || (CommandEnvelope.Kind(command).HasMemoryCeiling() && !_ceiling.TryUpdate(isRefused, time.Now, context.Now)))
             return false;
-        command = LinkedReads.CancelIfSlow(command, context.ResultBuffer, context.Now);
+        // The leader cannot simply refuse these, because an earlier copy may have run. The session then answers with that result.
+        if (LinkedReads.IsSlow(command, context.ResultBuffer, context.Now)
+            || (CommandBatches.IsShared(command) && Gate.Check(command, context.Now) != GateDecision.Propose))
+            command = CommandLink.CopyAsCancelled(command, context.ResultBuffer);
         if (core.Propose(command, time.Now, context.Now, out var index) != ProposeStatus.Accepted)
             return false;
         Invariant.That(_waiting.Count == 0 || index > _lastIndex, $"proposal {index} is not behind {_lastIndex}");

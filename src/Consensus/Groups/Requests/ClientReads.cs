@@ -7,7 +7,9 @@ using RaftKv.Consensus.Groups.Turns;
 using RaftKv.Consensus.Raft;
 using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Execution;
 using RaftKv.Engine.State.Machine;
@@ -131,7 +133,7 @@ internal sealed class ClientReads
     /// <summary>
     /// Writes the result of a linked read whose entry cannot be committed, for example because the disk has become full. False unless a quorum
     /// has confirmed this node as the leader since the read arrived.
-    /// The entry is not applied, so the state contains no later write of its chain.
+    /// The entry is not applied, so the state contains no later write of its chain. For a shared batch, it is the result of a batch of its reads.
     /// </summary>
     public bool TryServeUnapplied(Operation read)
     {
@@ -139,10 +141,26 @@ internal sealed class ClientReads
         var isCurrent = _core.QuorumContactAt > read.WaitsSince && _machine.Applied.Term == _core.Term && _machine.Applied.Index >= _core.CommitIndex;
         if (_replica.IsHalted || _replica.IsBusy || !isCurrent || !_machine.IsUnapplied(command) || _gate.IsHidden(command))
             return false;
-        if (_replica.Proposals!.LinkedReads.TryRun(command, read.Place.MaxResultBytes, read.Result, _context.Now))
+        using var reads = new PooledBuffer();
+        if (_replica.Proposals!.LinkedReads.TryRun(read.Place.IsRead ? command : CopyReads(command, reads), read.Place.MaxResultBytes, read.Result,
+            _context.Now))
             return true;
         read.Result.Clear();
         return false;
+    }
+
+    private static ReadOnlySpan<byte> CopyReads(ReadOnlySpan<byte> command, PooledBuffer into)
+    {
+        var reads = new BatchBuilder(into);
+        BatchCommand.TryRead(command[CommandEnvelope.Size..], out var batch);
+        foreach (var (kind, body) in batch)
+        {
+            if (kind.IsReadOnly())
+                reads.Add(kind, body);
+        }
+
+        CommandEnvelope.SetPartition(into.WritableSpan, CommandEnvelope.Partition(command));
+        return into.Span;
     }
 
     /// <summary>Serves the new reads under the lease, or requests one read index for all of them.</summary>

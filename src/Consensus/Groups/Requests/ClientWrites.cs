@@ -292,8 +292,10 @@ internal sealed class ClientWrites : IProposer
 
     private bool TryServeWithoutLog(Operation operation)
     {
-        if (!operation.Place.IsRead || operation.Attempts == 0 || _group is not IReplicaAccess replica
-            || !replica.Reads.TryServeUnapplied(operation))
+        var isShared = KindOf(operation) == CommandKind.Batch && CommandBatches.IsShared(operation.Command.Span);
+        // A shared batch ends as unknown, but with the results of its reads.
+        if (!(operation.Place.IsRead || isShared) || operation.Attempts == 0 || _group is not IReplicaAccess replica
+            || !replica.Reads.TryServeUnapplied(operation) || isShared)
             return false;
         End(operation, OperationStatus.Completed);
         return true;

@@ -30,7 +30,7 @@ internal sealed class SessionRoom
     public Operation? AdmitAfter(Operation released) =>
         PartOf(released) is var part && part.Waiting.TryPeek(out var next) && part.TryAdd(next) ? part.Waiting.Dequeue() : null;
 
-    private Part PartOf(Operation write) => write.Place.MaxResultBytes <= ShortBytes ? _short : _long;
+    private Part PartOf(Operation write) => write.Place.MaxResultBytes <= ShortBytes * (1L + write.Place.FurtherPlaces) ? _short : _long;
 
     private sealed class Part
     {

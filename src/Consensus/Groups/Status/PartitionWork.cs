@@ -79,6 +79,9 @@ internal sealed class PartitionWork
                 if (++count > MaxCommands)
                     return classes;
                 classes |= ClassesOf(kind, body);
+                // Its commands are independent, so the first one stands for all.
+                if (batch.IsShared)
+                    return classes;
             }
         }
 

@@ -4,6 +4,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.State.Sessions;
 using RaftKv.Engine.State.Transactions;
 
@@ -322,7 +323,7 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
         _pendingAnswers = 1;
         GroupBatchCommand.Encode(group.Command, group.Batches);
         ReleaseBatches();
-        group.Place = ChainPlace.Alone(ResultLimitOf(group));
+        group.Place = ChainPlace.Alone(ResultLimitOf(group)) with { FurtherPlaces = caller.Place.FurtherPlaces };
         group.Submit(executor, OperationKind.Write, caller.Deadline, RetryTime());
     }
 
@@ -600,6 +601,11 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
         var isLate = executor.Now >= caller.Deadline;
         switch (against.ReplyStatus)
         {
+            // Its commands are repeated one by one, so that only the command that has met this obstacle waits or fails.
+            case ResultStatus.Moved or ResultStatus.Conflict or ResultStatus.QuotaExceeded or ResultStatus.Cancelled
+                when CommandBatches.IsShared(caller.Command.Span) && !NoRoomResult.Matches(against.Result.Span):
+                Finish(OperationStatus.Deferred, null);
+                break;
             case ResultStatus.Moved when !isLate:
                 // No group may hold a partition for a moment while it moves.
                 _retryPause = Math.Clamp(2 * _retryPause, ShortestPause, LongestPause);

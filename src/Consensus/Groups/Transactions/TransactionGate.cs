@@ -3,6 +3,7 @@ using RaftKv.Consensus.Raft;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Commands.Transactions;
 using RaftKv.Engine.State.Encoding;
@@ -22,6 +23,9 @@ internal enum GateDecision
 
     /// <summary>Refuse the command: it is a transaction that does not wait, and its keys are held, or it would cancel a waiting vote.</summary>
     Refuse,
+
+    /// <summary>Propose a cancelled copy: the command is a <see cref="SharedBatch"/>, whose other commands must not wait for a held key.</summary>
+    Cancel,
 }
 
 /// <summary>
@@ -145,9 +149,11 @@ internal sealed class TransactionGate(uint group, StateMachine machine, RaftCore
                 || _scope.SharedKeys.Exists(_waitingWriteKeys.Contains)
                 || (_scope.IsReadOnly && _scope.Keys.Exists(_waitingWriteKeys.Contains))));
         if (isTransaction && !PrepareTransactionCommand.CanWait(command))
-            return mustWait ? GateDecision.Refuse : GateDecision.Propose;
+            return !mustWait ? GateDecision.Propose : CommandBatches.IsShared(command) ? GateDecision.Cancel : GateDecision.Refuse;
         if (!mustWait && !IsPreparing() && (isTransaction || !IsBehindAnother(command)))
             return GateDecision.Propose;
+        if (CommandBatches.IsShared(command))
+            return GateDecision.Cancel;
         Sometimes.Reached(Sometimes.RequestHeld);
         if (HasReservations)
         {

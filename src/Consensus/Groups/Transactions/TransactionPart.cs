@@ -140,6 +140,8 @@ internal sealed class TransactionPart : IDisposable
         }
 
         parts = [.. found.Values.OrderBy(p => p.Route.Partition)];
+        if (batch.IsShared)
+            parts.ForEach(static part => part._builder.MarkShared());
         return parts.Count > 0;
     }
 

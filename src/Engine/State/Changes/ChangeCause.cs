@@ -10,13 +10,16 @@ namespace RaftKv.Engine.State.Changes;
 /// <remarks>Invariant: below feature level 3 the lists are empty, because earlier versions cannot read them (<c>KeyEventTests</c>).</remarks>
 internal sealed class ChangeCause
 {
-    private readonly byte[] _events = new byte[4];
+    private readonly byte[] _events = new byte[5];
     private KeyEvent _first;
     private KeyEvent? _second;
     private List<byte>? _prepared;
 
     /// <summary>True if the group's feature level allows events.</summary>
     public bool IsRecorded { get; set; }
+
+    /// <summary>True if the next change gets <see cref="KeyEvent.NextCommand"/>.</summary>
+    public bool BeginsCommand { get; set; }
 
     /// <summary>Sets the events of the following writes.</summary>
     public void Set(KeyEvent first, KeyEvent? second = null) => (_first, _second, _prepared) = (first, second, null);
@@ -35,7 +38,7 @@ internal sealed class ChangeCause
             return CollectionsMarshal.AsSpan(_prepared);
         (_events[0], _events[1]) = ((byte)KeyEvent.Expired, (byte)KeyEvent.New);
         (_events[2], _events[3]) = ((byte)_first, (byte)_second.GetValueOrDefault());
-        return _events.AsSpan()[(hasExpired ? 0 : isNew ? 1 : 2)..(_second is null ? 3 : 4)];
+        return Take(hasExpired ? 0 : isNew ? 1 : 2, _second is null ? 3 : 4);
     }
 
     /// <summary>Like <see cref="OfWrite"/>, for the removal of a key.</summary>
@@ -45,7 +48,14 @@ internal sealed class ChangeCause
             return CollectionsMarshal.AsSpan(_prepared);
         var last = isExpired ? KeyEvent.Expired : _first == KeyEvent.RenameFrom ? KeyEvent.RenameFrom : KeyEvent.Delete;
         (_events[0], _events[1]) = ((byte)_first, (byte)last);
-        return _events.AsSpan()[(RemovesElements(_first) ? 0 : 1)..2];
+        return Take(RemovesElements(_first) ? 0 : 1, 2);
+    }
+
+    private ReadOnlySpan<byte> Take(int start, int end)
+    {
+        if (BeginsCommand)
+            (_events[end++], BeginsCommand) = ((byte)KeyEvent.NextCommand, false);
+        return _events.AsSpan()[start..end];
     }
 
     /// <summary>True for events that precede the removal of a collection which they have left empty.</summary>

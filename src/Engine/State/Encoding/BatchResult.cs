@@ -28,6 +28,9 @@ public ref struct BatchResult
 
     public readonly CommandResult Current => new(_current);
 
+    /// <summary>The encoded form of <see cref="Current"/>.</summary>
+    public readonly ReadOnlySpan<byte> CurrentBytes => _current;
+
     public bool MoveNext()
     {
         if (_left == 0)

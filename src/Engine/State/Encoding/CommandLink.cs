@@ -1,4 +1,5 @@
 using System.Numerics;
+using RaftKv.Engine.Buffers;
 
 namespace RaftKv.Engine.State.Encoding;
 
@@ -47,6 +48,15 @@ public readonly record struct CommandLink(ushort Distance, uint MaxResultBytes, 
         var logarithm = (int)((bits >> 40) & 31);
         var distance = (ushort)((bits >> 24) & ushort.MaxValue);
         return new CommandLink(distance, logarithm == 0 ? 0 : 1u << logarithm, (bits & ReadFlag) != 0, (bits & FirstFlag) != 0);
+    }
+
+    /// <summary>Returns a copy of a command that has its identity, with a link that cancels it.</summary>
+    public static ReadOnlySpan<byte> CopyAsCancelled(ReadOnlySpan<byte> command, PooledBuffer scratch)
+    {
+        scratch.Clear();
+        scratch.Write(command);
+        (Of(command).GetValueOrDefault() with { Distance = 0, IsFirst = false }).WriteTo(scratch.WritableSpan);
+        return scratch.Span;
     }
 
     /// <summary>Writes the link into a command that has its identity. <see cref="CommandEnvelope.SetIdentity"/> removes it again.</summary>

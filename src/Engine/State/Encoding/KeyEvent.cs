@@ -81,4 +81,7 @@ public enum KeyEvent : byte
     XGroupDestroy = 52,
     XGroupCreateConsumer = 53,
     XGroupDelConsumer = 54,
+
+    /// <summary>No event. It ends the list of the first change by a command of a shared batch, which is no part of an earlier change.</summary>
+    NextCommand = 55,
 }

@@ -79,7 +79,7 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
         (HasIrreversibleChange, HasChangedSystemRecord, HasChangedGuards, _undo, _index, _time) = (false, false, false, null, index, time);
         ChangedPartitions.Clear();
         _emptied.Clear();
-        (IsTransfer, ChangedExport, WrittenHash) = (false, 0, 0);
+        (IsTransfer, ChangedExport, WrittenHash, Cause.BeginsCommand) = (false, 0, 0, false);
         history.DiscardOpenEntry();
     }
 

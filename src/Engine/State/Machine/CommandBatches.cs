@@ -44,6 +44,17 @@ public ref struct CommandBatches
         return true;
     }
 
+    /// <summary>True if an encoded command is a <see cref="SharedBatch"/>, or has the parts of one for a group.</summary>
+    public static bool IsShared(ReadOnlySpan<byte> command)
+    {
+        var kind = CommandEnvelope.Kind(command);
+        var body = command[CommandEnvelope.Size..];
+        if (kind is not (CommandKind.GroupBatch or CommandKind.PrepareTransaction))
+            return kind == CommandKind.Batch && body is [SharedBatch.Flags, ..];
+        var batches = new ByteReader(CommandTable.Find(kind)!.ReadBatches!(body));
+        return batches.TryReadLength(out _) && batches.TryReadUInt64(out _) && batches.Rest is [SharedBatch.Flags, ..];
+    }
+
     public bool TryReadNext(out uint partition, out BatchCommand batch)
     {
         if (!_isSingle)

@@ -302,7 +302,7 @@ public sealed partial class StateMachine : IDisposable
     public long TouchedBytes => _context.Meter.TouchedBytes;
 
     /// <summary>Number of the last command's accesses to records.</summary>
-    public int Accesses => CommandLimits.AccessCeiling - _context.Meter.AccessesLeft;
+    public int Accesses => _context.Meter.Accesses;
 
     /// <summary>
     /// Applies a command entry that an operator skips, because no replica can apply it. It has no effect, and the state records
@@ -544,7 +544,7 @@ public sealed partial class StateMachine : IDisposable
     {
         var kind = CommandEnvelope.Kind(command);
         var sequence = CommandEnvelope.Sequence(command);
-        if (!(link.IsFirst ? CanBeUndone(kind) : kind.CanBeLinked()) || link.Distance >= sequence)
+        if (!(link.IsFirst || CommandBatches.IsShared(command) ? CanBeUndone(kind) : kind.CanBeLinked()) || link.Distance >= sequence)
             _context.Reply.Write(ResultStatus.Malformed);
         else if (!link.IsFirst && !CanFollow(command, session, sequence - link.Distance))
             _context.Reply.Write(ResultStatus.Cancelled);
@@ -612,6 +612,13 @@ public sealed partial class StateMachine : IDisposable
             _context.Reply.Buffer.Clear();
             _context.Reply.Write(ResultStatus.Cancelled);
             _context.Reply.Buffer.WriteInt64(length);
+        }
+
+        // The next commands of its chain must not run before those of the batch are repeated.
+        if (kind == CommandKind.Batch && body is [SharedBatch.Flags, ..] && _context.Reply.Buffer.Span[0] != (byte)ResultStatus.Ok)
+        {
+            _context.Reply.Buffer.Clear();
+            _context.Reply.Write(ResultStatus.Cancelled);
         }
 
         _context.Records.EndUndo();

@@ -126,6 +126,8 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
 
     private void CheckBatch(Span<byte> command, BatchCommand batch, int index)
     {
+        if (!Require(!batch.IsShared))
+            return;
         var parts = batch.Parts;
         for (var i = 0u; i < batch.ConditionCount && BatchCommand.TryReadCondition(ref parts, out _, out var key, out var value); i++)
         {

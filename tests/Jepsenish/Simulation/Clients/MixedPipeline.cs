@@ -7,30 +7,33 @@ using RaftKv.Tests.Jepsenish.Workloads;
 
 namespace RaftKv.Tests.Jepsenish.Simulation.Clients;
 
-/// <summary>A random pipeline on three new keys, and the replies that its commands would get one by one.</summary>
+/// <summary>A random pipeline on new keys, and the replies that its commands would get one by one.</summary>
 internal sealed class MixedPipeline
 {
     private readonly Dictionary<string, string> _values = [];
 
     /// <summary>Draws the commands. Some values are longer than the first limit for results in a chain.</summary>
-    public MixedPipeline(SeededRandom random, string prefix, int steps)
+    /// <param name="isPlain">True for commands on a dozen keys that can all share a request; otherwise there are three keys.</param>
+    public MixedPipeline(SeededRandom random, string prefix, int steps, bool isPlain = false)
     {
+        var keys = isPlain ? 12 : 3;
         for (var step = 0; step < steps; step++)
         {
-            if (random.Chance(150))
+            if (!isPlain && random.Chance(150))
                 Requests.AddRange([["MULTI"], .. Enumerable.Range(0, random.Between(1, 3)).Select(_ => Draw()), ["EXEC"]]);
             else
                 Requests.Add(Draw());
         }
 
-        Requests.Add(["DEL", prefix + 0, prefix + 1, prefix + 2]);
+        Requests.Add(["DEL", .. Enumerable.Range(0, keys).Select(key => prefix + key)]);
 
-        string Key() => prefix + random.Below(3);
+        string Key() => prefix + random.Below(keys);
         string Value() => $"{Requests.Count};".PadRight(random.Chance(50) ? 1200 : 0, 'x');
         string[] Draw() => random.Below(14) switch
         {
             0 or 1 => ["SET", Key(), Value()],
             2 or 3 or 4 => ["APPEND", Key(), Value()],
+            _ when isPlain => ["GET", Key()],
             5 => ["GETDEL", Key()],
             6 => ["MSET", Key(), Value(), Key(), Value()],
             7 => ["MGET", Key(), Key()],

@@ -22,7 +22,8 @@ internal sealed class PipelineWorkload : IWorkload
         var side = client.Random.Below(2);
         if (client.Random.Chance(500))
         {
-            var pipeline = new MixedPipeline(client.Random, $"{(side == 0 ? "{mixed}" : "mixed")}{++_pipelines}:", client.Random.Between(2, 20));
+            var (prefix, isPlain) = ($"{(side == 0 ? "{mixed}" : "mixed")}{++_pipelines}:", _pipelines % 2 == 0);
+            var pipeline = new MixedPipeline(client.Random, prefix, client.Random.Between(2, isPlain ? 40 : 20), isPlain);
             if (await AskAsync(client, pipeline.Requests) is { } replies)
                 pipeline.Check(replies);
         }

@@ -36,7 +36,7 @@ public sealed class MixedPipelineTests(ITestOutputHelper output)
         {
             output.WriteLine($"seed {seed}");
             var random = Randomness.Fork((ulong)seed, "pipeline");
-            var pipeline = new MixedPipeline(random, $"{seed}:", 100);
+            var pipeline = new MixedPipeline(random, $"{seed}:", 100, isPlain: seed % 5 == 0);
             var machine = stage.Machines[seed % 3];
             var replies = stage.Connect(machine).AskAllAsync(pipeline.Requests);
             stage.Pass(random.Below(10_000) * Microsecond);
@@ -70,7 +70,7 @@ public sealed class MixedPipelineTests(ITestOutputHelper output)
     });
 
     [Theory]
-    [InlineData(0, 66, 70)]
+    [InlineData(0, 3, 8)]
     [InlineData(long.MaxValue, 2, 4)]
     public void Only_the_first_reads_behind_a_write_enter_the_log_and_none_before_the_upgrade(long upgradedAt, ulong least, ulong most) =>
     Stage.Play(Upgraded with { UpgradedAt = upgradedAt }, stage =>
@@ -98,7 +98,7 @@ public sealed class MixedPipelineTests(ITestOutputHelper output)
             var earlier = Stage.Replica(leader).Core.LastIndex;
             var replies = client.AskAllAsync(Repeat("INCR n|GET k|INCR n", 1));
             stage.Pass(30 * Millisecond);
-            Assert.Equal(earlier + 3, Stage.Replica(leader).Core.LastIndex);
+            Assert.Equal(earlier + 2, Stage.Replica(leader).Core.LastIndex);
             stage.Isolate(leader);
             stage.AskUntilDone(stage.AwaitLeader(otherThan: leader), "MSET", "k", "new", "n", "10");
             stage.Heal();

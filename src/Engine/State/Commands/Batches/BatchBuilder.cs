@@ -31,6 +31,13 @@ public struct BatchBuilder
 
     public readonly int CommandCount => (int)_commands;
 
+    /// <summary>Makes the batch a <see cref="SharedBatch"/>.</summary>
+    public readonly void MarkShared()
+    {
+        _into.WritableSpan[_body] = SharedBatch.Flags;
+        CommandEnvelope.RequireLevel(_into.WritableSpan[_envelope..], SharedBatch.Level);
+    }
+
     /// <summary>
     /// Adds a condition: the key must have this revision (0: be absent). <see cref="BatchCommand.Present"/> and
     /// <see cref="BatchCommand.SameValue"/> are special revisions; only the latter has a value.

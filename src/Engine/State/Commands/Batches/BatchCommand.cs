@@ -14,7 +14,7 @@ namespace RaftKv.Engine.State.Commands.Batches;
 /// Result: Ok, number of results (4), results (length (4), bytes). Otherwise: 1 for a condition or 0 for a command that failed
 /// (1), its number from 0 (4), then for a condition the key's revision (8), for a command 0 (8) and its own result. A lock that
 /// is not held with the required token ends the batch as StaleToken: <see cref="TokenRefusal"/>.
-/// Body: flags (1; bit 0: all or nothing), number of conditions (4), number of commands (4).
+/// Body: flags (1; bit 0: all or nothing; bit 1, only with bit 0: <see cref="SharedBatch"/>), number of conditions (4), number of commands (4).
 /// Condition: revision (8; 0: absent; with <see cref="LockFlag"/>: the key is a lock held with this token; <see cref="Present"/>;
 /// <see cref="SameValue"/>), key (length, bytes), with <see cref="SameValue"/> the value (length, bytes).
 /// Command: length (4), kind (1), body. As a query, a batch may contain read-only commands only. Batches do not nest.
@@ -39,6 +39,9 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
     /// <summary>True if a command that fails undoes the whole batch.</summary>
     public bool AllOrNothing { get; private init; }
 
+    /// <summary>True for a <see cref="SharedBatch"/>.</summary>
+    public bool IsShared { get; private init; }
+
     public uint ConditionCount { get; private init; }
 
     public uint CommandCount { get; private init; }
@@ -51,8 +54,8 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
     {
         command = default;
         var reader = new ByteReader(body);
-        if (!reader.TryReadByte(out var flags) || flags > AllOrNothingFlag || !reader.TryReadUInt32(out var conditions)
-            || !reader.TryReadUInt32(out var commands))
+        if (!reader.TryReadByte(out var flags) || flags is > AllOrNothingFlag and not SharedBatch.Flags
+            || !reader.TryReadUInt32(out var conditions) || !reader.TryReadUInt32(out var commands))
             return false;
         var parts = reader;
         for (var i = 0u; i < conditions; i++)
@@ -65,6 +68,7 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
             Parts = parts,
             Commands = reader,
             AllOrNothing = (flags & AllOrNothingFlag) != 0,
+            IsShared = flags == SharedBatch.Flags,
             ConditionCount = conditions,
             CommandCount = commands,
         };
@@ -102,6 +106,8 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
         var level = FeatureLevel.First;
         if (!TryRead(body, out var batch))
             return level;
+        if (batch.IsShared)
+            level = SharedBatch.Level;
         for (var commands = batch.Commands; TryReadCommand(ref commands, out var kind, out _);)
             level = Math.Max(level, FeatureLevel.Of(kind));
         return level;
@@ -176,7 +182,7 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
         var start = context.Reply.Buffer.Length;
         context.Reply.Write(ResultStatus.Ok);
         context.Reply.Buffer.WriteUInt32(CommandCount);
-        var quota = context.TransactionQuota.TryBeginBatch(AllOrNothing) ? context.TransactionQuota : null;
+        var quota = context.TransactionQuota.TryBeginBatch(AllOrNothing && !IsShared) ? context.TransactionQuota : null;
         for (uint i = 0, nextLook = 0; i < CommandCount; i++)
         {
             while (i >= nextLook && CommandCount - i >= RecordWriter.MinAdded && context.MayWrite)
@@ -192,7 +198,9 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
             if (!context.Meter.CountAccess())
                 return;
             var own = context.Reply.Buffer.Length;
+            context.Cause.BeginsCommand = IsShared && !context.Staged.IsActive;
             var status = Run(context, kind, body);
+            context.Cause.BeginsCommand = false;
             quota?.EndCommand(i);
             if (!context.Reply.CheckLength())
                 return;
