@@ -34,6 +34,10 @@ internal static class LuaInternals
     [UnsafeAccessor(UnsafeAccessorKind.Method)]
     public static extern void CloseUpValues(LuaState state, int frameBase);
 
+    /// <summary>Removes the frames of calls that will never continue.</summary>
+    [UnsafeAccessor(UnsafeAccessorKind.Method)]
+    public static extern void PopCallStackFrameUntil(LuaState state, int top);
+
     [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "array")]
     public static extern ref LuaValue[] ArrayOf(LuaTable table);
 

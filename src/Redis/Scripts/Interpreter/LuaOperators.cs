@@ -92,7 +92,7 @@ internal static class LuaOperators
             if (Join(call.Run, [left, right]) is { } text)
                 right = text;
             else if ((left.Metamethod("__concat") ?? right.Metamethod("__concat")) is { } method)
-                right = await call.Run.CallAsync(method, left, right);
+                right = await call.Run.CallMetamethodAsync(method, left, right);
             else
                 throw call.Run.Error($"attempt to concatenate a {(left.IsText() ? right : left).TypeName()} value");
         }

@@ -27,13 +27,13 @@ internal static class Metamethods
 
     /// <summary>Compares values that are not two numbers or two strings.</summary>
     public static ValueTask<LuaValue> IsLessAsync(ScriptRun run, LuaValue a, LuaValue b) =>
-        run.CallAsync(SharedMethod(a, b, "__lt") ?? throw CannotCompare(run, a, b), a, b);
+        run.CallMetamethodAsync(SharedMethod(a, b, "__lt") ?? throw CannotCompare(run, a, b), a, b);
 
     /// <summary>Calls the metamethod for two operands of which one is not a number.</summary>
     public static async ValueTask<int> CallArithmeticAsync(NativeCall call, string name)
     {
         if ((call[0].Metamethod(name) ?? call[1].Metamethod(name)) is { } method)
-            return call.Return(await call.Run.CallAsync(method, call[0], call[1]));
+            return call.Return(await call.Run.CallMetamethodAsync(method, call[0], call[1]));
         var culprit = call[call[0].AsNumber(call.Run.Budget) is null ? 0 : 1];
         throw call.Run.Error($"attempt to perform arithmetic on a {culprit.TypeName()} value");
     }
@@ -62,7 +62,7 @@ internal static class Metamethods
         Add(metatable, "__newindex", SetMissingAsync);
         Add(metatable, "__call", CallAsync);
         Add(metatable, "__eq", call => SharedMethod(call[0], call[1], "__eq") is { } method
-            ? ReturnAsync(call, call.Run.CallAsync(method, call[0], call[1]))
+            ? ReturnAsync(call, call.Run.CallMetamethodAsync(method, call[0], call[1]))
             : new(call.Return()));
         Add(metatable, "__lt", call => ReturnAsync(call, IsLessAsync(call.Run, call[0], call[1])));
         Add(metatable, "__le", IsLessOrEqualAsync);
@@ -86,7 +86,7 @@ internal static class Metamethods
             if ((target.Type == LuaValueType.String ? LuaGlobals.StringMetatable["__index"] : target.Metamethod("__index")) is not { } next)
                 return target.Type == LuaValueType.Table ? default : throw CannotIndex(run, target);
             if (next.Type == LuaValueType.Function)
-                return run.CallAsync(next, target, key);
+                return run.CallMetamethodAsync(next, target, key);
             if (next.TryRead(out LuaTable table) && table.TryGetValue(key, out var value))
                 return new(value);
             SpendLookUp(run, key);
@@ -109,7 +109,7 @@ internal static class Metamethods
             }
             if (next.Type == LuaValueType.Function)
             {
-                await run.CallAsync(next, target, key, call[2]);
+                await run.CallMetamethodAsync(next, target, key, call[2]);
                 return call.Return();
             }
             SpendLookUp(run, key);
@@ -123,15 +123,15 @@ internal static class Metamethods
         if (call[0].Metamethod("__call") is not { Type: LuaValueType.Function } method)
             throw call.Run.Error("attempt to call a table value");
         call.Prepend(method);
-        return await call.Run.TryCallAsync(call.Base) is { } error ? throw error : call.ReturnStack();
+        return await call.Run.TryCallMetamethodAsync(call.Base) is { } error ? throw error : call.ReturnStack();
     }
 
     private static async ValueTask<int> IsLessOrEqualAsync(NativeCall call)
     {
         var (run, a, b) = (call.Run, call[0], call[1]);
         return SharedMethod(a, b, "__le") is { } method
-            ? call.Return(await run.CallAsync(method, a, b))
-            : call.Return(!(await run.CallAsync(SharedMethod(a, b, "__lt") ?? throw CannotCompare(run, a, b), b, a)).ToBoolean());
+            ? call.Return(await run.CallMetamethodAsync(method, a, b))
+            : call.Return(!(await run.CallMetamethodAsync(SharedMethod(a, b, "__lt") ?? throw CannotCompare(run, a, b), b, a)).ToBoolean());
     }
 
     private static LuaValue? SharedMethod(LuaValue a, LuaValue b, string name) =>

@@ -34,6 +34,8 @@ internal sealed class ScriptBudget(LuaState state, IScriptHost host, ScriptLimit
     /// <summary>True if the run should give its thread back to the pool.</summary>
     public bool IsTurnOver { get; private set; }
 
+    public CallNesting Nesting { get; set; }
+
     /// <param name="hasWaited">True if the run has given its thread back since the last slice.</param>
     public void BeginSlice(bool hasWaited)
     {
@@ -98,7 +100,9 @@ internal sealed class ScriptBudget(LuaState state, IScriptHost host, ScriptLimit
         cancellation.ThrowIfCancellationRequested();
         if (Time + limits.Clock.GetElapsedTime(_sliceStart, now) > limits.Time)
             throw new ScriptLimitException($"ERR Script exceeded its time limit of {(long)limits.Time.TotalMilliseconds} ms");
-        if (state.CallStackFrameCount > MaxFrames)
+
+        // The function that calls a metamethod has a frame too, which is not a call of the script.
+        if (state.CallStackFrameCount - Nesting.MetamethodCalls > MaxFrames)
             throw ScriptLimitException.TooDeep();
         Reserve(0);
         _steps = 0;

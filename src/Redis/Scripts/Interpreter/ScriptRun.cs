@@ -136,7 +136,7 @@ internal sealed partial class ScriptRun : IValueTaskSource<int>
     {
         var context = SynchronizationContext.Current;
         SynchronizationContext.SetSynchronizationContext(null);
-        _current = this;
+        (_current, _sliceDepth) = (this, Budget.Nesting.Depth);
         try
         {
             Budget.BeginSlice(hasWaited);

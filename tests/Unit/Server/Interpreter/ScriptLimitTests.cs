@@ -61,7 +61,7 @@ public sealed class ScriptLimitTests
     [InlineData("return tostring(setmetatable({}, {__tostring = tostring}))")]
     [InlineData("return setmetatable({}, {__concat = function(a, b) return a .. b end}) .. 1")]
     public Task Endless_recursion_ends_at_the_depth_limit(string source) =>
-        AssertLimitAsync(new(), source, "-ERR Script exceeded its limit of nested calls");
+        AssertLimitAsync(new() { MemoryBytes = 24 << 20 }, source, "-ERR Script exceeded its limit of nested calls");
 
     [Theory]
     [InlineData("('a'):gsub('a', function() f(n - 1) end)")]
