@@ -15,13 +15,14 @@ internal sealed class BytecodeRewriter
     private const int SpareRegisters = 3;
 
     private readonly Prototype _source;
-    private readonly List<Instruction> _code;
-    private readonly List<LuaValue> _constants;
+    private readonly List<LuaValue> _addedConstants = [];
     private readonly int _movedParameters;
+    private Instruction[]? _code;
+    private int _count;
 
     private BytecodeRewriter(Prototype source)
     {
-        (_source, _code, _constants) = (source, new(source.Code.Length), [.. source.Constants]);
+        _source = source;
         _movedParameters = source.HasVariableArguments ? Math.Max(0, source.ParameterCount - MaxVariadicParameters) : 0;
     }
 
@@ -33,29 +34,26 @@ internal sealed class BytecodeRewriter
 
     private Prototype Build()
     {
-        if (_movedParameters > 0)
-            Emit(OpCode.VarArg, MaxVariadicParameters, _movedParameters + 1);
-
-        // LuaCSharp leaves omitted parameters above the top of the stack, where it puts the call of a metamethod. A move raises the top.
-        if (_source is { HasVariableArguments: false, ParameterCount: > 0 })
-            Emit(OpCode.Move, _source.ParameterCount - 1, _source.ParameterCount - 1);
+        if (Spare + SpareRegisters > Instruction.MaxArgA)
+            throw new FormatException("function or expression too complex");
         var old = _source.Code;
         var starts = new int[old.Length + 1];
-        for (var i = 0; i < old.Length; i++)
-        {
-            starts[i] = _code.Count;
-            Translate(old[i]);
-            if (_code.Count > Instruction.MaxArgSBx || Spare + SpareRegisters > Instruction.MaxArgA)
-                throw new FormatException("function or expression too complex");
-        }
-        starts[^1] = _code.Count;
 
-        var lines = new int[_code.Count];
+        // The first pass only counts. A list that grows would allocate up to five times as much.
+        TranslateAll(starts);
+        _code = new Instruction[_count];
+        TranslateAll(starts);
+
+        var lines = new int[_count];
         for (var i = 0; i < old.Length; i++)
         {
             lines.AsSpan(starts[i]..starts[i + 1]).Fill(_source.LineInfo[i]);
-            if (old[i].OpCode is OpCode.Jmp or OpCode.ForPrep or OpCode.ForLoop or OpCode.TForLoop)
-                _code[starts[i]] = old[i] with { SBx = starts[i + 1 + old[i].SBx] - starts[i + 1] };
+            if (old[i].OpCode is not (OpCode.Jmp or OpCode.ForPrep or OpCode.ForLoop or OpCode.TForLoop))
+                continue;
+            var distance = starts[i + 1 + old[i].SBx] - starts[i + 1];
+            if (Math.Abs(distance) > Instruction.MaxArgSBx)
+                throw new FormatException("control structure too long");
+            _code[starts[i]].SBx = distance;
         }
         var locals = _source.LocalVariables.ToArray();
         foreach (ref var local in locals.AsSpan())
@@ -63,7 +61,24 @@ internal sealed class BytecodeRewriter
         var children = Array.ConvertAll(_source.ChildPrototypes.ToArray(), Rewrite);
         var registers = Spare + SpareRegisters;
         return new(_source.ChunkName, _source.LineDefined, _source.LastLineDefined, _source.ParameterCount - _movedParameters, registers,
-            _source.HasVariableArguments, [.. _constants], [.. _code], children, lines, locals, _source.UpValues.ToArray());
+            _source.HasVariableArguments, [.. _source.Constants, .. _addedConstants], _code, children, lines, locals, _source.UpValues.ToArray());
+    }
+
+    private void TranslateAll(int[] starts)
+    {
+        _count = 0;
+        if (_movedParameters > 0)
+            Emit(OpCode.VarArg, MaxVariadicParameters, _movedParameters + 1);
+
+        // LuaCSharp leaves omitted parameters above the top of the stack, where it puts the call of a metamethod. A move raises the top.
+        if (_source is { HasVariableArguments: false, ParameterCount: > 0 })
+            Emit(OpCode.Move, _source.ParameterCount - 1, _source.ParameterCount - 1);
+        for (var i = 0; i < _source.Code.Length; i++)
+        {
+            starts[i] = _count;
+            Translate(_source.Code[i]);
+        }
+        starts[^1] = _count;
     }
 
     private void Translate(Instruction instruction)
@@ -89,7 +104,7 @@ internal sealed class BytecodeRewriter
                 Emit(OpCode.Move, a, Spare);
                 break;
             case OpCode.SetList when b == 0 && c != 0:
-                _code.Add(instruction);
+                Add(instruction);
                 Emit(OpCode.Move, Spare + 1, a);
                 Call(LuaOperators.FitList, Spare, 1, 0);
                 break;
@@ -105,7 +120,7 @@ internal sealed class BytecodeRewriter
                 break;
             case OpCode.SetTable:
                 ReserveSlot(OpCode.Move, a, b);
-                _code.Add(instruction);
+                Add(instruction);
                 break;
             case OpCode.VarArg:
                 // A single value can go to a local variable, and a call there would overwrite the later ones.
@@ -125,7 +140,7 @@ internal sealed class BytecodeRewriter
                 Emit(OpCode.Call, a, b);
                 break;
             default:
-                _code.Add(instruction);
+                Add(instruction);
                 break;
         }
     }
@@ -134,14 +149,14 @@ internal sealed class BytecodeRewriter
 
     private void ReserveSlot(OpCode load, int table, int key)
     {
-        if (Instruction.IsConstant(key) && _constants[Instruction.ConstantIndex(key)].Type == LuaValueType.String)
+        if (Instruction.IsConstant(key) && _source.Constants[Instruction.ConstantIndex(key)].Type == LuaValueType.String)
             return;
         Emit(load, Spare + 1, table);
         CopyOperand(Spare + 2, key);
         Call(LuaOperators.ReserveSlot, Spare, 2, 0);
     }
 
-    private void CopyOperand(int register, int operand) => _code.Add(Instruction.IsConstant(operand)
+    private void CopyOperand(int register, int operand) => Add(Instruction.IsConstant(operand)
         ? Instruction.LoadK((byte)register, (uint)Instruction.ConstantIndex(operand))
         : Instruction.Move((byte)register, (ushort)operand));
 
@@ -153,14 +168,21 @@ internal sealed class BytecodeRewriter
 
     private void Load(int register, LuaValue constant)
     {
-        var index = _constants.IndexOf(constant, _source.Constants.Length);
+        var index = _addedConstants.IndexOf(constant);
         if (index < 0)
         {
-            index = _constants.Count;
-            _constants.Add(constant);
+            index = _addedConstants.Count;
+            _addedConstants.Add(constant);
         }
-        _code.Add(Instruction.LoadK((byte)register, (uint)index));
+        Add(Instruction.LoadK((byte)register, (uint)(_source.Constants.Length + index)));
     }
 
-    private void Emit(OpCode code, int a, int b, int c = 0) => _code.Add(new() { OpCode = code, A = a, B = b, C = c });
+    private void Emit(OpCode code, int a, int b, int c = 0) => Add(new() { OpCode = code, A = a, B = b, C = c });
+
+    private void Add(Instruction instruction)
+    {
+        if (_code is not null)
+            _code[_count] = instruction;
+        _count++;
+    }
 }

@@ -21,7 +21,7 @@ internal static class LuaCompiler
             var repaired = SourceRepairer.Repair(text);
 
             // The parser explains an invalid source. A source that only the parser accepts must not run without the repairs.
-            var code = Parse((repaired ?? text).ToCharArray(), clock);
+            var code = Parse(repaired ?? text.ToCharArray(), clock);
             return repaired is null ? throw new FormatException("the script is not valid Lua 5.1") : BytecodeRewriter.Rewrite(code);
         }
         catch (Exception e) when (e is not OutOfMemoryException)

@@ -1,5 +1,3 @@
-using System.Text;
-
 namespace RaftKv.Redis.Scripts.Interpreter;
 
 /// <summary>
@@ -8,7 +6,7 @@ namespace RaftKv.Redis.Scripts.Interpreter;
 /// </summary>
 /// <remarks>
 /// <list type="number">
-/// <item>In <c>t[n], n = v, n + 1</c>, LuaCSharp assigns <c>n</c> and then uses it as the key. The key becomes <c>nil and 1 or n</c>, which is
+/// <item>In <c>t[n], n = v, n + 1</c>, LuaCSharp assigns <c>n</c> and then uses it as the key. The key becomes <c>(n or n)</c>, which is
 /// a copy. A table is treated likewise. Only a target directly before the variable has this defect.</item>
 /// <item>In <c>t.x = f()</c> and <c>t[f()]</c>, Lua 5.2 reads an upvalue <c>t</c> after the call. It becomes <c>(t)</c>, which is read before.</item>
 /// <item>In Lua 5.2, a variable <c>_ENV</c> holds the globals. The script's variable gets another name.</item>
@@ -18,24 +16,37 @@ internal sealed class SourceRepairer
 {
     // The parser of LuaCSharp counts at least as many levels, and refuses more than 200.
     private const int MaxDepth = 250;
-    private const string Copy = "nil and 1 or ";
 
     private readonly string _source;
-    private readonly List<Insertion> _insertions = [];
-    private readonly HashSet<string> _assigned = [];
+
+    // The repairs of the variable that begins at each offset.
+    private readonly Repairs[] _repairs;
+    private readonly HashSet<string>.AlternateLookup<ReadOnlySpan<char>> _assigned = new HashSet<string>().GetAlternateLookup<ReadOnlySpan<char>>();
     private int _start, _end, _depth;
 
     // The variable before the current token, with at most closing parentheses between them. An expression can be this variable and no other.
-    private string? _lastVariable;
+    private Range? _lastVariable;
 
-    private SourceRepairer(string source) => _source = source;
+    private SourceRepairer(string source) => (_source, _repairs) = (source, new Repairs[source.Length]);
+
+    [Flags]
+    private enum Repairs : byte
+    {
+        None = 0,
+        Copy = 1,
+        EncloseIfAssigned = 2,
+        Rename = 4,
+
+        // Without a semicolon, a parenthesis would continue the previous statement.
+        StatementStart = 8,
+    }
 
     private ReadOnlySpan<char> Token => _source.AsSpan(_start.._end);
 
     private bool IsBlockEnd => Token is "" or "end" or "else" or "elseif" or "until";
 
     /// <summary>Returns the repaired source, or null if its syntax is invalid.</summary>
-    public static string? Repair(string source)
+    public static char[]? Repair(string source)
     {
         var repairer = new SourceRepairer(source);
         try
@@ -48,21 +59,47 @@ internal sealed class SourceRepairer
         {
             return null;
         }
-        return repairer.ApplyInsertions();
+        var output = new char[repairer.Write(null)];
+        repairer.Write(output);
+        return output;
     }
 
-    private string ApplyInsertions()
+    /// <summary>Writes the repaired source, if there is an output, and returns its length.</summary>
+    private int Write(char[]? output)
     {
-        _insertions.RemoveAll(insertion => insertion.IfAssigned is { } name && !_assigned.Contains(name));
-        if (_insertions.Count == 0)
-            return _source;
-        var (output, copied) = (new StringBuilder(_source.Length), 0);
-        foreach (var (at, text, _) in _insertions)
+        var (length, copied) = (0, 0);
+        for (var at = 0; at < _repairs.Length; at++)
         {
-            output.Append(_source.AsSpan(copied..at)).Append(text);
-            copied = at;
+            var repairs = _repairs[at];
+            if (repairs == Repairs.None)
+                continue;
+            var name = _source.AsSpan(FindToken(at));
+            var suffix = Has(Repairs.Rename) ? "_" : "";
+            var isEnclosed = Has(Repairs.Copy) || (Has(Repairs.EncloseIfAssigned) && _assigned.Contains(name));
+            Append(_source.AsSpan(copied..at));
+            Append(!isEnclosed ? "" : Has(Repairs.StatementStart) ? ";(" : "(");
+            if (Has(Repairs.Copy))
+            {
+                Append(name);
+                Append(suffix);
+                Append(" or ");
+            }
+            Append(name);
+            Append(suffix);
+            Append(isEnclosed ? ")" : "");
+            copied = at + name.Length;
+
+            bool Has(Repairs repair) => (repairs & repair) != 0;
         }
-        return output.Append(_source.AsSpan(copied)).ToString();
+        Append(_source.AsSpan(copied));
+        return length;
+
+        void Append(ReadOnlySpan<char> text)
+        {
+            if (output is not null)
+                text.CopyTo(output.AsSpan(length));
+            length += text.Length;
+        }
     }
 
     private void ReadBlock()
@@ -100,7 +137,7 @@ internal sealed class SourceRepairer
         {
             var name = ReadVariable();
             if (Token is "(")
-                _assigned.Add(name);
+                _assigned.Add(_source.AsSpan(name));
             while (Skip(".") || Skip(":"))
                 ReadName();
             ReadFunction();
@@ -123,18 +160,18 @@ internal sealed class SourceRepairer
 
     private void ReadCallOrAssignment()
     {
-        var target = ReadSuffixed(isStatementStart: true);
+        if (Token is not "(")
+            _repairs[_start] |= Repairs.StatementStart;
+        var target = ReadSuffixed();
         if (Token is not ("," or "="))
             return;
         while (true)
         {
-            if (target.Variable is not null)
-                _assigned.Add(target.Variable);
+            if (target.Variable is { } variable)
+                _assigned.Add(_source.AsSpan(variable));
             if (!Skip(","))
                 break;
             var next = ReadSuffixed();
-
-            // The key is behind the table, so its insertion does not move the table's place in the list.
             CopyIfAssigned(target.Key, next.Variable);
             CopyIfAssigned(target.Table, next.Variable);
             target = next;
@@ -143,10 +180,10 @@ internal sealed class SourceRepairer
         ReadExpressions();
     }
 
-    private void CopyIfAssigned(Operand operand, string? variable)
+    private void CopyIfAssigned(Range? operand, Range? variable)
     {
-        if (variable is not null && operand.Variable == variable)
-            _insertions.Insert(operand.ListIndex, new(operand.At, Copy));
+        if (operand is { } used && variable is { } assigned && _source.AsSpan(used).SequenceEqual(_source.AsSpan(assigned)))
+            _repairs[used.Start] |= Repairs.Copy;
     }
 
     private void ReadLocal()
@@ -245,11 +282,11 @@ internal sealed class SourceRepairer
     }
 
     /// <summary>Reads a variable or an expression in parentheses, with its fields, keys and calls.</summary>
-    private Target ReadSuffixed(bool isStatementStart = false)
+    private Target ReadSuffixed()
     {
         var isVariable = Token is not "(";
-        var first = isVariable ? ReadFirstVariable(isStatementStart) : ReadEnclosed(")");
-        var target = new Target(isVariable ? first.Variable : null, default, default);
+        var first = isVariable ? ReadFirstVariable() : ReadEnclosed(")");
+        var target = new Target(isVariable ? first : null, default, default);
         for (var table = first; ; table = default)
         {
             if (Token is "[")
@@ -266,27 +303,22 @@ internal sealed class SourceRepairer
         }
     }
 
-    private Operand ReadFirstVariable(bool isStatementStart)
+    private Range ReadFirstVariable()
     {
-        var (start, end, index) = (_start, _end, _insertions.Count);
         var name = ReadVariable();
         if (Token is "." or "[")
-        {
-            // Without the semicolon, the parenthesis would continue the previous statement.
-            _insertions.Insert(index++, new(start, isStatementStart ? ";(" : "(", IfAssigned: name));
-            _insertions.Add(new(end, ")", IfAssigned: name));
-        }
-        return new(name, start, index);
+            _repairs[name.Start] |= Repairs.EncloseIfAssigned;
+        return name;
     }
 
-    private Operand ReadEnclosed(string end)
+    /// <summary>Reads an expression in brackets or parentheses. Returns the variable that may be the whole expression.</summary>
+    private Range? ReadEnclosed(string end)
     {
-        var (at, index) = (_end, _insertions.Count);
         Advance();
         ReadExpression();
-        var operand = new Operand(_lastVariable, at, index);
+        var variable = _lastVariable;
         Expect(end);
-        return operand;
+        return variable;
     }
 
     private bool TryReadCall()
@@ -315,13 +347,14 @@ internal sealed class SourceRepairer
         while (Skip(","));
     }
 
-    private string ReadVariable()
+    private Range ReadVariable()
     {
-        var name = Token.ToString();
+        var name = _start.._end;
         if (Token.TrimEnd('_') is "_ENV")
-            _insertions.Add(new(_end, "_"));
+            _repairs[_start] |= Repairs.Rename;
         ReadName();
-        return _lastVariable = name;
+        _lastVariable = name;
+        return name;
     }
 
     private void ReadName()
@@ -366,12 +399,6 @@ internal sealed class SourceRepairer
             throw new FormatException();
     }
 
-    /// <param name="IfAssigned">If not null, the text is needed only if the script assigns to a variable of this name.</param>
-    private readonly record struct Insertion(int At, string Text, string? IfAssigned = null);
-
-    /// <summary>An expression that may be just a variable, with the places for an insertion before it: in the source and in the list.</summary>
-    private readonly record struct Operand(string? Variable, int At, int ListIndex);
-
-    /// <summary>The target of an assignment: a variable, or a field of a table.</summary>
-    private readonly record struct Target(string? Variable, Operand Table, Operand Key);
+    /// <summary>The target of an assignment: a variable, or a field whose table and key may be variables. Each is a place in the source.</summary>
+    private readonly record struct Target(Range? Variable, Range? Table, Range? Key);
 }

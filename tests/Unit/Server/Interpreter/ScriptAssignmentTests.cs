@@ -29,6 +29,23 @@ public sealed class ScriptAssignmentTests
         """, "*2|$1|a|$1|b");
 
     [Fact]
+    public Task A_copied_key_keeps_its_value() => ScriptAssert.ReplyAsync("""
+        local t, n, _ENV = {}, false, 1
+        t[n], n = 'a', 2
+        t[1 == n], n = t[false] .. 'b', 3
+        t[-n], n = 'c', 4
+        t[_ENV], _ENV = 'd', 5
+        return t[false] .. t[-3] .. t[1]
+        """, "$4|abcd");
+
+    [Fact]
+    public Task Comments_and_long_strings_are_not_repaired() => ScriptAssert.ReplyAsync("""
+        local t, n = {}, 1; t = t --[==[ ]] t[n], n = ]==] t --[[ ( ]] [ --
+        n --[=[ ]=] ], n = [=[t[n], n = t.x]]]=], 2; t.x = 1 -- t.x
+        return t[1];
+        """, "$15|t[n], n = t.x]]");
+
+    [Fact]
     public Task Several_targets_can_use_the_assigned_variables() => ScriptAssert.ReplyAsync("""
         local t, n = {}, 1
         local old = t

@@ -148,6 +148,42 @@ public sealed class ScriptLimitTests
         Assert.Contains(reason, error, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("t[a],a=1 ")]
+    [InlineData("a[a],a,a[a],a,a[a],a,a[a],a=1 ")]
+    [InlineData("a.b,a,a.b,a,a.b,a=1 ")]
+    [InlineData("a=a.b+a.b+a.b+a.b+a.b ")]
+    [InlineData("a=a%a%a%a%a%a%a%a%a%a ")]
+    [InlineData("a=####################a ")]
+    [InlineData("a=function()end ")]
+    public void A_compilation_allocates_no_more_than_its_reservation(string statement)
+    {
+        // The parser's lists double, so the sizes cover one doubling. The first compilation initializes static fields.
+        LuaCompiler.Compile("local a a=#a", new CompilerClock(false), out _);
+        for (var size = 20_000; size < 40_000; size += size / 8)
+        {
+            var source = "local a, t " + string.Concat(Enumerable.Repeat(statement, size / statement.Length));
+            var before = GC.GetAllocatedBytesForCurrentThread();
+            Assert.NotNull(LuaCompiler.Compile(source, new CompilerClock(false), out _));
+            Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, CompiledScript.CompileBytes(source.Length));
+        }
+    }
+
+    [Fact]
+    public async Task A_function_can_have_more_instructions_than_a_jump_can_pass()
+    {
+        var source = $"local u = {{1}} return (function() return {string.Concat(Enumerable.Repeat("#u+", 30_000))}0 end)()";
+        Assert.Equal(":30000", await new FakeScriptHost().RunAsync(source));
+    }
+
+    [Fact]
+    public void A_jump_that_the_rewritten_code_makes_too_long_is_refused()
+    {
+        var source = $"local a if a then a = {string.Concat(Enumerable.Repeat("#a+", 30_000))}0 end";
+        Assert.Null(LuaCompiler.Compile(source, new CompilerClock(false), out var error));
+        Assert.Equal("user_script: control structure too long", error);
+    }
+
     [Fact]
     public void A_late_compilation_is_stopped()
     {
