@@ -204,8 +204,8 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
             {
                 // The first call fetches the index entries of the records, the second one the records.
                 _isAllFetched = _prefetched == effects.Committed.Count;
-                for (var end = Math.Min(effects.Committed.Count, _prefetched + PrefetchCount); _prefetched < end; _prefetched++)
-                    Machine.QueuePrefetch(effects.Committed[_prefetched].Payload.Span);
+                for (var commands = 0; commands < PrefetchCount && _prefetched < effects.Committed.Count; _prefetched++)
+                    commands += Machine.QueuePrefetch(effects.Committed[_prefetched].Payload.Span);
                 Machine.PrefetchQueued();
             }
 

@@ -14,28 +14,36 @@ public sealed partial class StateMachine
     /// </summary>
     private const int MaxPrefetched = 16;
 
+    /// <summary>The same for a shared batch, whose commands are short.</summary>
+    private const int MaxSharedPrefetched = 56;
+
     /// <summary>
     /// Adds the records of a command that is applied soon to the next <see cref="PrefetchQueued"/>. Changes nothing.
     /// </summary>
-    public void QueuePrefetch(ReadOnlySpan<byte> command)
+    /// <returns>The number of commands whose records were added, at least 1.</returns>
+    public int QueuePrefetch(ReadOnlySpan<byte> command)
     {
         if (command.Length < CommandEnvelope.Size)
-            return;
+            return 1;
         // The log keeps the next commands behind this one.
         ProcessorCache.PrefetchAfter(command);
         if (!CommandBatches.TryRead(command, out var batches))
         {
             QueuePrefetch(CommandEnvelope.Kind(command), CommandEnvelope.Partition(command), command[CommandEnvelope.Size..]);
-            return;
+            return 1;
         }
 
+        var count = 0;
         while (batches.TryReadNext(out var partition, out var batch))
         {
-            if (batch.ConditionCount + batch.CommandCount > MaxPrefetched)
+            if (batch.ConditionCount + batch.CommandCount > (batch.IsShared ? MaxSharedPrefetched : MaxPrefetched))
                 continue;
+            count += (int)batch.CommandCount;
             foreach (var (kind, body) in batch)
                 QueuePrefetch(kind, partition, body);
         }
+
+        return Math.Max(1, count);
     }
 
     /// <inheritdoc cref="IGroupState.PrefetchQueued"/>
