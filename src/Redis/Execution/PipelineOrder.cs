@@ -4,8 +4,8 @@ namespace RaftKv.Redis.Execution;
 
 /// <summary>
 /// Decides which operations of a connection may be in flight together: only reads, only writes, only questions to nodes, only scripts, one
-/// <see cref="OperationChain"/> of reads and writes on one partition, or one <see cref="SharedRequest"/> of them on several. Any other operation waits
-/// for the replies. Used by its connection only.
+/// <see cref="OperationChain"/> of reads and writes on one partition, or one <see cref="SharedRequest"/> of them on several. Any other operation
+/// waits for the replies. Used by its connection only.
 /// </summary>
 /// <remarks>
 /// Invariant: a read and a write take effect in the order of their commands, whatever their keys. So do two operations with a command between

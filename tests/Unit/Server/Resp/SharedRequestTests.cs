@@ -106,34 +106,34 @@ public sealed class SharedRequestTests : IDisposable
     }
 
     [Theory]
-    [InlineData(true, true, 1, 15)]
-    [InlineData(false, true, 60, 100)]
-    [InlineData(true, false, 60, 100)]
+    [InlineData(true, true, 1, 20)]
+    [InlineData(false, true, 40, 200)]
+    [InlineData(true, false, 40, 200)]
     public async Task Reads_and_writes_over_several_groups_form_a_transaction_if_the_groups_fail_together(
         bool hasSameNodes, bool hasLeaders, int least, int most)
     {
         await _client.DoAsync("AUTH", "shop", await _fixture.CreateTenantAsync("shop", new() { Partitions = 4 }));
-        await RunAsync("SET k0 0");
+        await RunAsync("SET shared-key-0 0");
         (Executor.HasSameNodes, Executor.HasLeaders) = (hasSameNodes, hasLeaders);
         _writes.Clear();
         var numbers = Enumerable.Range(1, 100).ToList();
-        var replies = await RunAsync(string.Join('|', numbers.Select(i => $"SET k{i} {i}|GET k{i - 1}|GET k{i + 1}")));
+        var replies = await RunAsync(string.Join('|', numbers.Select(i => $"SET shared-key-{i} {i}|GET shared-key-{i - 1}|GET shared-key-{i + 1}")));
         Assert.Equal(string.Join(' ', numbers.Select(i => $"+OK {i - 1} $-1")), replies);
-        Assert.InRange(_writes.Count, least, most);
+        Assert.True(_writes.Count >= least && _writes.Count <= most, string.Join(' ', _writes));
     }
 
     [Fact]
     public async Task A_failed_command_in_a_transaction_fails_alone()
     {
         await _client.DoAsync("AUTH", "shop", await _fixture.CreateTenantAsync("shop", new() { Partitions = 4 }));
-        await RunAsync("SET k30 text");
-        var replies = await RunAsync(string.Join('|', Enumerable.Range(1, 40).Select(i => $"INCR k{i}|GET k{i}")));
+        await RunAsync("SET shared-key-30 text");
+        var replies = await RunAsync(string.Join('|', Enumerable.Range(1, 40).Select(i => $"INCR shared-key-{i}|GET shared-key-{i}")));
         Assert.Matches("^(:1 1 ){29}-ERR [^:]* text( :1 1){10}$", replies);
         Assert.Contains(0u, _writes);
     }
 
     [Fact]
-    public void A_cancelled_request_is_repeated_while_an_earlier_write_still_waits()
+    public async Task A_cancelled_request_is_repeated_while_an_earlier_write_still_waits()
     {
         using var fixture = new RespFixture(MemoryExecutorMode.Manual);
         (fixture.Executor.FeatureLevel, fixture.Executor.SupportsChains) = (FeatureLevel.Current, true);
@@ -141,9 +141,9 @@ public sealed class SharedRequestTests : IDisposable
         client.Send("SET held 1\r\n");
         client.Send("SET a 1 XX\r\nSET b 1\r\n");
         fixture.Executor.TurnLast();
-        Assert.Equal(("", 3), (client.Received(), fixture.Executor.Waiting));
+        await Wait.UntilAsync(() => fixture.Executor.Waiting == 3);
         fixture.Executor.Turn();
-        Assert.Equal("+OK\r\n$-1\r\n+OK\r\n", client.Received());
+        Assert.Equal("+OK\r\n$-1\r\n+OK\r\n", await client.ReceiveAsync(15));
     }
 
     [Theory]

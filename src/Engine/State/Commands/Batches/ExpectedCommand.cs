@@ -12,10 +12,10 @@ namespace RaftKv.Engine.State.Commands.Batches;
 /// </summary>
 public static class ExpectedCommand
 {
-    /// <summary>The records that a batch of such commands may access, unless it is a vote. It must still have fewer commands than any batch.</summary>
+    /// <summary>The records that a batch of such commands may access, unless it is a vote. Its number of commands is limited as usual.</summary>
     public const int AccessCeiling = 4 * CommandLimits.AccessCeiling;
 
-    /// <summary>First feature level with <see cref="AccessCeiling"/>, <see cref="OrderTimeCommand"/> and <see cref="NumberMessagesCommand"/>.</summary>
+    /// <summary>First feature level with that ceiling, <see cref="OrderTimeCommand"/> and <see cref="NumberMessagesCommand"/>.</summary>
     public const int OrderLevel = 6;
 
     /// <summary>Appends a command to <paramref name="into"/> that wraps an encoded one.</summary>
