@@ -195,7 +195,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
                     continue;
                 if (operation.Carrier is { } carrier)
                 {
-                    Submit(carrier, deadline);
+                    SubmitShared(carrier, deadline);
                     continue;
                 }
 
@@ -407,7 +407,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
         }
     }
 
-    private void Submit(SharedRequest request, long deadline)
+    private void SubmitShared(SharedRequest request, long deadline)
     {
         var count = request.Parts.Count;
         foreach (var part in request.Parts)
