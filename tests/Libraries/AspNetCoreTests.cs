@@ -53,6 +53,18 @@ public sealed class AspNetCoreTests(Servers servers)
     }
 
     [Fact]
+    public async Task The_output_cache_evicts_a_tag_with_many_pages()
+    {
+        await using var app = await StartAsync(1);
+        var store = app.Services.GetRequiredService<IOutputCacheStore>();
+        await Parallel.ForAsync(0, 20_000, new ParallelOptions { MaxDegreeOfParallelism = 64 },
+            (i, cancellation) => store.SetAsync($"many {i}", [1], ["many"], TimeSpan.FromHours(1), cancellation));
+        await store.EvictByTagAsync("many", CancellationToken.None);
+        await Servers.UntilAsync("the tag is empty", async () => !await servers.Database.KeyExistsAsync("__MSOCT_many"));
+        Assert.Null(await store.GetAsync("many 19999", CancellationToken.None));
+    }
+
+    [Fact]
     public async Task SignalR_reaches_a_client_of_another_instance()
     {
         await using var first = await StartAsync(0);

@@ -40,6 +40,19 @@ public sealed class HangfireTests(Servers servers)
         await Servers.UntilAsync("the servers sign off", () => monitor.Servers().Count == 0);
     }
 
+    [Fact]
+    public async Task Hangfire_lists_and_runs_a_backlog()
+    {
+        const int Count = 20_000;
+        var storage = new RedisStorage(servers.Connections[0], new RedisStorageOptions { Prefix = "{backlog}:" });
+        var (client, monitor) = (new BackgroundJobClient(storage), storage.GetMonitoringApi());
+        Parallel.For(0, Count, new ParallelOptions { MaxDegreeOfParallelism = 8 }, _ => client.Enqueue(() => GC.KeepAlive(null)));
+        Assert.Equal((Count, 100), (monitor.EnqueuedCount("default"), monitor.EnqueuedJobs("default", Count - 100, 100).Count));
+        using (new BackgroundJobServer(new BackgroundJobServerOptions { WorkerCount = 8 }, storage))
+            await Servers.UntilAsync("jobs succeed", () => monitor.GetStatistics().Succeeded >= 500);
+        Assert.Equal(0, monitor.GetStatistics().Failed);
+    }
+
     public static class Jobs
     {
         [AutomaticRetry(DelaysInSeconds = [1])]

@@ -11,6 +11,7 @@ public sealed class OtherLanguageTests(Servers servers, ITestOutputHelper output
     [SkippableTheory]
     [InlineData("bullmq", "life")]
     [InlineData("bullmq", "backlog")]
+    [InlineData("bullmq", "history")]
     [InlineData("rate-limiter-flexible", "life")]
     public async Task A_library_of_Node_works(string package, string scenario) =>
         output.WriteLine(await (await ClientProgram.ForNodeAsync(servers, package)).RunAsync(scenario));
@@ -20,6 +21,7 @@ public sealed class OtherLanguageTests(Servers servers, ITestOutputHelper output
     [InlineData("rq", "life")]
     [InlineData("rq", "backlog")]
     [InlineData("celery", "life")]
+    [InlineData("celery", "backlog")]
     public async Task A_library_of_Python_works(string module, string scenario) =>
         output.WriteLine(await (await ClientProgram.ForPythonAsync(servers, module)).RunAsync(scenario));
 }

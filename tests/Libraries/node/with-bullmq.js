@@ -117,6 +117,23 @@ async function backlog(queue) {
     return [];
 }
 
+// A service has kept all completed jobs, and now keeps only the latest. The script that completes the next job removes the others.
+async function history(queue) {
+    const workers = startWorkers(queue, async () => {}, { concurrency: 50 });
+    for (const first of range(10).map(i => i * 2000)) {
+        await addJobs(queue, 2000);
+        await awaitCompleted(queue, first + 2000);
+    }
+    const job = await queue.add('next', {}, { removeOnComplete: { count: 1000 } });
+    await until('the job ends', async () => await job.isCompleted() || await job.isFailed());
+    check(await queue.getJobCounts('completed', 'failed'), { completed: 1000, failed: 0 });
+    await Promise.all(workers.map(worker => worker.close()));
+    for (const _ of range(10)) await addJobs(queue, 2000);
+    await queue.drain();
+    check(await queue.count(), 0);
+    return [];
+}
+
 async function failover(queue) {
     const [added, runs] = [[], []];
     const workers = startWorkers(queue, async job => {
@@ -145,5 +162,6 @@ async function failover(queue) {
 run({
     life: () => runSteps(eachJobRunsOnce, resultsAndRetries, orderAndDelays, flows, schedulesWithRateLimit, abandonedJobs),
     backlog: () => runSteps(backlog),
+    history: () => runSteps(history),
     failover: () => runSteps(failover),
 });

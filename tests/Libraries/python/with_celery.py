@@ -55,6 +55,14 @@ def life():
     check([app.control.purge(), nodes[0].exists("unacked", "unacked_mutex")], [1, 0])
 
 
+def backlog():
+    for i in range(20_000):
+        add.apply_async((i, 0), ignore_result=True)
+    with workers(ports[:1]):
+        until("the worker takes tasks", lambda: nodes[0].llen("celery") < 19_500)
+    check([app.control.purge() > 0, nodes[0].exists("celery", "unacked")], [True, 0])
+
+
 def failover():
     """The workers use the node that is never killed: Celery takes a task with BRPOP, and loses it if the connection loses the reply."""
     completed = 0
@@ -69,4 +77,4 @@ def failover():
     print(completed, "tasks ran once each")
 
 
-run(work, life, failover)
+run(work, life, backlog, failover)

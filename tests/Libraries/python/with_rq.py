@@ -30,8 +30,8 @@ def life():
 def backlog():
     """One script removes all jobs, one at a time."""
     full = rq.Queue("backlog", connection=nodes[0])
-    jobs = full.enqueue_many([rq.Queue.prepare_data("operator.add", (i, 0)) for i in range(2000)])
-    check([full.empty(), full.count, nodes[1].exists(*(job.key for job in jobs))], [2000, 0, 0])
+    jobs = [job for _ in range(10) for job in full.enqueue_many([rq.Queue.prepare_data("operator.add", (i, 0)) for i in range(2000)])]
+    check([full.empty(), full.count, nodes[1].exists(*(job.key for job in jobs))], [20_000, 0, 0])
 
 
 run(work, life, backlog)
