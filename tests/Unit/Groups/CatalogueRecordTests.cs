@@ -8,6 +8,7 @@ using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Cluster.Balancing;
 using RaftKv.Hosting.Indexes;
 using RaftKv.Hosting.Metrics;
 using RaftKv.Hosting.Node;
@@ -59,6 +60,9 @@ public sealed class CatalogueRecordTests
         [typeof(BackupsRecord)] = (
             new BackupsRecord([new("n1", default) { Newest = new(default, default) }], new(default, default)).Write(),
             json => BackupsRecord.Read(json) is var record ? record.With(record.Archives[0] with { IsWriter = true }).Write() : []),
+        [typeof(BalanceRecord)] = (
+            new BalanceRecord([new(default, "shop", "moves")], new("waits")).Write(),
+            json => BalanceRecord.Read(json) is var record ? (record with { Actions = [record.Actions[0] with { Partition = 1 }] }).Write() : []),
         [typeof(MembersRecord)] = (
             new MembersRecord(2, [new(1, "n1", "a:1")], [new(2, "n2", "a:2")]).Write(),
             json => MembersRecord.Read(json) is var record

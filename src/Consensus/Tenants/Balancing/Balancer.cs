@@ -15,6 +15,9 @@ internal sealed class Balancer(BalanceLimits limits, Func<ulong, string> nameOf)
     private int _shards;
     private int _samplesSinceMove;
 
+    // Samples since the last one after which no move would have helped.
+    private int _overloadedSamples;
+
     // True from a change of the cluster, or from the first move for load, until no further move helps.
     private bool _isRelieving = true;
 
@@ -28,6 +31,7 @@ internal sealed class Balancer(BalanceLimits limits, Func<ulong, string> nameOf)
         _rooms.Add(reports);
         _shards = reports.Sum(report => report.Shards);
         _samplesSinceMove++;
+        _overloadedSamples++;
     }
 
     /// <summary>Drops the measurements, because the cluster has changed.</summary>
@@ -68,6 +72,10 @@ internal sealed class Balancer(BalanceLimits limits, Func<ulong, string> nameOf)
         // A node that holds all data gains little from a move.
         var moves = layout.Meters.NodeCount > 1 ? new MovePlanner(layout, resting) : null;
         var relief = moves?.Relieve(_isRelieving ? Tolerance.Continue : Tolerance.Begin);
+        _overloadedSamples = relief is null ? 0 : _overloadedSamples;
+        // Noise can lift a load just above the tolerance, but not for two whole histories.
+        if (!_isRelieving && relief is not null && _overloadedSamples <= LoadHistory.Length && moves!.Relieve(Tolerance.Clear) is null)
+            return null;
         _isRelieving = relief is not null;
         if (relief is not null)
             return relief;

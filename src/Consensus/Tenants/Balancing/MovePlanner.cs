@@ -11,6 +11,9 @@ internal sealed record Tolerance(double Excess, double Relief, double Harm)
     /// <summary>For the first move. Each number is far from that of <see cref="Continue"/>, so that noise cannot begin moves again.</summary>
     public static Tolerance Begin { get; } = new(1.25, 0.01, 0.1);
 
+    /// <summary>For a first move that need not wait for further measurements.</summary>
+    public static Tolerance Clear { get; } = Begin with { Excess = 1.5 };
+
     public static Tolerance Continue { get; } = new(1.1, 0.002, 0.6);
 }
 
