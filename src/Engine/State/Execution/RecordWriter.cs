@@ -139,6 +139,14 @@ internal sealed class RecordWriter(StagedState state, PartitionTable partitions,
             OnWritten(users, records.KeyAt(i), records.HeaderAt(i), records.ValueAt(i), isNew: true, hasExpired: false);
     }
 
+    /// <summary>Writes a record of the group that has no copy in memory, so that nothing is loaded again after the entry.</summary>
+    public void WriteUncached(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+    {
+        var hadChanged = HasChangedSystemRecord;
+        Write(Keyspace.System, key, new RecordHeader(_index, 0), value);
+        HasChangedSystemRecord = hadChanged;
+    }
+
     /// <summary>Changes the value of a record and keeps its header, the revision included.</summary>
     public void Rewrite(Space space, ReadOnlySpan<byte> key, RecordHeader header, ReadOnlySpan<byte> value)
     {

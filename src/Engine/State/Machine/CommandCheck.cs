@@ -43,17 +43,20 @@ public static class CommandCheck
     {
         var accesses = (long)batch.ConditionCount + batch.CommandCount;
         var written = 0L;
+        var commands = batch.Commands;
+        var isOfScript = BatchCommand.TryReadCommand(ref commands, out var first, out _) && first == CommandKind.Expected;
+        var most = isOfScript && accesses <= CommandLimits.AccessCeiling ? ExpectedCommand.AccessCeiling : CommandLimits.AccessCeiling;
         foreach (var (kind, body) in batch)
         {
-            if (accesses > CommandLimits.AccessCeiling)
+            if (accesses > most)
                 break;
             var minimum = MinimumOf(kind, body);
             written += minimum.WrittenBytes;
             accesses += minimum.Accesses;
         }
 
-        ceiling = accesses > CommandLimits.AccessCeiling ? CeilingKind.Accesses : CeilingKind.Writes;
-        return accesses <= CommandLimits.AccessCeiling && written <= CommandLimits.WriteCeiling;
+        ceiling = accesses > most ? CeilingKind.Accesses : CeilingKind.Writes;
+        return accesses <= most && written <= CommandLimits.WriteCeiling;
     }
 
     private static (long WrittenBytes, long Accesses) MinimumOf(CommandKind kind, ReadOnlySpan<byte> body) =>

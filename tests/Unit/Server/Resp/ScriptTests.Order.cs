@@ -2,6 +2,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
 using RaftKv.Redis.Channels;
 using RaftKv.Tests.Harness;
 using Xunit;
@@ -87,6 +88,8 @@ public sealed partial class ScriptTests
     public async Task A_script_removes_thirty_thousand_jobs_with_six_keys_each()
     {
         await RunAsync("MSET 1 a 30000e b");
+        Executor.Fault = static operation =>
+            CommandCheck.IsWithinLimits(operation.Command.Span, out _) ? null : (OperationStatus.Unavailable, "a node would refuse it");
         const string Loop = "local n = 0 for i = 1, 30000 do redis.call('HGET', i .. 'a', 'parent') "
             + "n = n + redis.call('DEL', i, i .. 'a', i .. 'b', i .. 'c', i .. 'd', i .. 'e') end return n";
         Assert.Equal(":2 :0", await RunAsync($"{Eval(Loop)} / DBSIZE"));

@@ -106,11 +106,10 @@ public sealed class SharedRequestTests : IDisposable
     }
 
     [Theory]
-    [InlineData(true, true, 1, 20)]
-    [InlineData(false, true, 40, 200)]
-    [InlineData(true, false, 40, 200)]
-    public async Task Reads_and_writes_over_several_groups_form_a_transaction_if_the_groups_fail_together(
-        bool hasSameNodes, bool hasLeaders, int least, int most)
+    [InlineData(true, true)]
+    [InlineData(false, true)]
+    [InlineData(true, false)]
+    public async Task Reads_and_writes_over_several_groups_form_a_transaction_if_the_groups_fail_together(bool hasSameNodes, bool hasLeaders)
     {
         await _client.DoAsync("AUTH", "shop", await _fixture.CreateTenantAsync("shop", new() { Partitions = 4 }));
         await RunAsync("SET shared-key-0 0");
@@ -119,7 +118,8 @@ public sealed class SharedRequestTests : IDisposable
         var numbers = Enumerable.Range(1, 100).ToList();
         var replies = await RunAsync(string.Join('|', numbers.Select(i => $"SET shared-key-{i} {i}|GET shared-key-{i - 1}|GET shared-key-{i + 1}")));
         Assert.Equal(string.Join(' ', numbers.Select(i => $"+OK {i - 1} $-1")), replies);
-        Assert.True(_writes.Count >= least && _writes.Count <= most, string.Join(' ', _writes));
+        Assert.Equal(hasSameNodes && hasLeaders, _writes.Contains(0));
+        Assert.Equal(hasSameNodes && hasLeaders, _writes.Count <= 20);
     }
 
     [Fact]

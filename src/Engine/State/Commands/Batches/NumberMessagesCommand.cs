@@ -54,7 +54,7 @@ public readonly ref struct NumberMessagesCommand : ICommand<NumberMessagesComman
         var last = context.Staged.Read(Keyspace.System, name, value, out _) ? BinaryPrimitives.ReadInt64LittleEndian(value.Span) : 0;
         value.Clear();
         value.WriteInt64(last + Count);
-        context.Records.Write(Keyspace.System, name, new RecordHeader(context.Index, 0), value.Span);
+        context.Records.WriteUncached(name, value.Span);
         context.Reply.WriteNumber(last + 1);
     }
 }

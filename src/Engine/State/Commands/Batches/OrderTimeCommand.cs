@@ -106,7 +106,7 @@ public readonly ref struct OrderTimeCommand : ICommand<OrderTimeCommand>
             value.WriteUInt32(owner);
         }
 
-        context.Records.Write(Keyspace.System, name, new RecordHeader(context.Index, 0), value.Span);
+        context.Records.WriteUncached(name, value.Span);
         context.Reply.Write(ResultStatus.Ok);
     }
 }
