@@ -4,6 +4,7 @@ using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Consensus.Tenants.Balancing;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Audit;
@@ -105,7 +106,8 @@ public sealed class CatalogueRecordTests
     [Fact]
     public void Every_record_of_the_catalogue_is_tested_here_and_all_its_objects_keep_unknown_fields()
     {
-        Type[] messages = [typeof(JoinRequest), typeof(JoinAnswer), typeof(DirectoryCall), typeof(DirectoryReply), typeof(NodeLoad)];
+        Type[] messages =
+            [typeof(JoinRequest), typeof(JoinAnswer), typeof(DirectoryCall), typeof(DirectoryReply), typeof(NodeLoad), typeof(LoadReport)];
         var written = new[] { typeof(GroupMap), typeof(MembersRecord) }.SelectMany(t => t.Assembly.GetTypes())
             // No program writes the records of a backup again. Indexes are a tenant's data, and refuse another version of their format.
             .Where(t => t.BaseType == typeof(JsonSerializerContext) && t != typeof(BackupJson) && t != typeof(IndexJson))

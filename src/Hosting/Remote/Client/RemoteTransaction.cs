@@ -51,6 +51,7 @@ internal sealed class RemoteTransaction(RemoteExecutor executor, NodeTransaction
         if (call.Route == PartitionRoute.Unknown)
             return OperationStatus.Deferred;
         call.Command.Write(caller.Command.Span);
+        CommandEnvelope.SetPartition(call.Command.WritableSpan, call.Route.Partition);
         await executor.CallAsync(call).ConfigureAwait(false);
         caller.Request = call.Votes?[0].Id ?? default;
         if (call.Status == OperationStatus.OutcomeUnknown)

@@ -95,7 +95,7 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
         var kind = operation.CommandKind;
         var isTransaction = operation.Type == RequestType.Transaction;
         var index = isTransaction ? -1 : FindPartition(operation.Route.Partition);
-        // A transaction names one partition, which tells its tenant from a later one with the same name.
+        // A transaction names one partition, which tells its tenant from a later one with the same name. Clients up to 0.5 name 0.
         IsMisrouted |= isTransaction && operation.Route.Partition != 0 && map.Record.IndexOf(operation.Route.Partition) < 0;
         if (kind == CommandKind.OpenSession && operation.Type == RequestType.Write)
             return;
