@@ -181,7 +181,8 @@ internal sealed class CutTransactions(CutState state)
     /// <summary>Returns the final outcome in the log of the home group.</summary>
     private static async Task<bool> IsCommittedAsync(IOperationExecutor executor, VoteId vote, CancellationToken cancellationToken)
     {
-        for (var waited = TimeSpan.Zero; waited < SettleTimeout; waited += SettleInterval)
+        var clock = ClientClock.Of(executor);
+        for (var began = clock.GetTimestamp(); clock.GetElapsedTime(began) < SettleTimeout;)
         {
             var answer = await new GroupRequests(executor, SettleTimeout).TrySendAsync(vote.Group, OperationKind.Write,
                 into => SettleTransactionCommand.Encode(into, vote, aborts: false), cancellationToken).ConfigureAwait(false);
@@ -190,7 +191,7 @@ internal sealed class CutTransactions(CutState state)
                 return outcome == TransactionOutcome.Committed;
             if (outcome == TransactionOutcome.Forgotten)
                 break;
-            await ClientClock.Of(executor).DelayAsync(SettleInterval, cancellationToken).ConfigureAwait(false);
+            await clock.DelayAsync(SettleInterval, cancellationToken).ConfigureAwait(false);
         }
 
         throw new CutException($"The outcome of transaction {vote} is not known");
