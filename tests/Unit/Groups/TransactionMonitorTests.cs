@@ -31,6 +31,21 @@ public sealed class TransactionMonitorTests : IDisposable
     public void Dispose() => _node.Dispose();
 
     [Theory]
+    [InlineData(true, 0)]
+    [InlineData(false, 1)]
+    public void A_transaction_is_recovered_early_only_after_the_loss_of_a_peer(bool isPeerLost, int prepared)
+    {
+        var (vote, second) = (new VoteId(1, OpenSession(1), 1), new VoteId(2, OpenSession(2), 1));
+        Prepare(vote, vote, [second]);
+        Prepare(second, vote, []);
+        _node.Run(10);
+        if (isPeerLost)
+            _node.Replica.Transactions.OnPeerDisconnected();
+        _node.Run(200);
+        Assert.Equal((prepared, prepared), (_node.Replica.Machine.PreparedCount, _other.Machine.PreparedCount));
+    }
+
+    [Theory]
     [InlineData(true)]
     [InlineData(false)]
     [Trait(Tier.Name, Tier.Gate)]
