@@ -22,6 +22,7 @@ internal sealed partial class NodeShutdown(Shard[] shards, Action refuseRequests
     private const int SecondsForLostTasks = 3;
 
     private readonly TaskCompletionSource<string> _failure = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private string? _failureReason;
     private volatile bool _isStopping;
     private volatile bool _isRemoved;
     private volatile TaskCompletionSource _transfersEnded = NewSignal();
@@ -46,7 +47,7 @@ internal sealed partial class NodeShutdown(Shard[] shards, Action refuseRequests
     public bool HasToTransfer => !_failure.Task.IsCompleted && shards.Any(s => s.Balancer.HasToTransfer);
 
     /// <summary>True if the node has failed because an allocation has.</summary>
-    public bool IsOutOfMemory => Failure is { IsCompleted: true, Result: OutOfMemory };
+    public bool IsOutOfMemory => Volatile.Read(ref _failureReason) is OutOfMemory;
 
     /// <summary>Returns the reason of a failure for the operator. The runtime's own text for a failed allocation names only a type.</summary>
     public static string Describe(Exception failure) =>
@@ -68,12 +69,13 @@ internal sealed partial class NodeShutdown(Shard[] shards, Action refuseRequests
     public void Fail(Exception failure)
     {
         var reason = Describe(failure);
-        // Both precede the result, on which the application may exit.
+        // The result comes last, because the application may exit on it, or send a request that must be refused.
         if (!Interlocked.Exchange(ref _hasLoggedFailure, true))
             LogFailed(logger, failure, reason);
         HasDamagedStore |= !_failure.Task.IsCompleted && failure is StoreDamagedException;
-        _failure.TrySetResult(reason);
+        var first = Interlocked.CompareExchange(ref _failureReason, reason, null) ?? reason;
         Refuse();
+        _failure.TrySetResult(first);
         SignalTransfersEnded();
     }
 
