@@ -98,8 +98,8 @@ internal sealed partial class RedisPortService(
         // The node's own service comes later if AddRaftKv was called later.
         // The rest runs on the thread pool, so that no connection depends on the caller's synchronization context.
         await Node.Lifecycle.OpenAsync(loggers, cancellationToken).WaitAsync(either.Token).ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        // The node's own service reports the removal, and sets the exit code.
-        if (Node.Lifecycle.IsRemoved)
+        // The node's own service reports its failure, and sets the exit code.
+        if (Node.Lifecycle.IsDisplaced)
             return;
         if (!Node.Port.TryTake(CloseAsync))
             throw new RaftKvStartException($"cannot open the Redis port: node {Node.Name} has stopped, or another host has opened its port");

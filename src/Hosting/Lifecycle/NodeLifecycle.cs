@@ -23,6 +23,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     private readonly Lazy<Task> _stopped;
     private Task? _opening;
     private volatile InstanceWork _stopStep;
+    private volatile bool _hasYielded;
     private Action? _flushLog;
     private volatile string _notStarted = "this node has not started yet";
 
@@ -71,8 +72,10 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     /// </summary>
     public bool AwaitsStop => _running is { AwaitsStop: true };
 
-    /// <summary>True if the node knows that it was removed from the cluster.</summary>
-    public bool IsRemoved => _running is { Runtime.Shutdown.IsRemoved: true };
+    /// <summary>
+    /// True if the node has failed because its cluster goes on without it: it was removed, or has lost its data. Its start then returns as usual.
+    /// </summary>
+    public bool IsDisplaced => _hasYielded || _running is { Runtime.Shutdown.IsRemoved: true };
 
     /// <summary>Completes when the start begins to wait for other nodes, which can take any time; never if it does not.</summary>
     public Task Searching => _searching.Task;
@@ -181,10 +184,12 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
             _running = running;
             _ = ReportFailureAsync(open.Runtime.Failure);
             _ = _lostWork.EndCallsOnFailureAsync(open.Runtime.Shutdown, Parts.OpenCalls);
+            running.AnswerPeers();
+            _hasYielded = Starter is null && await running.YieldToEarlierClusterAsync(either.Token).ConfigureAwait(false);
             running.Start();
             _ = ClosePortOnFailureAsync();
             Parts.AdmitRequests();
-            if (!IsRemoved)
+            if (!IsDisplaced)
                 await PrepareToServeAsync(loggers, either.Token).ConfigureAwait(false);
             Parts.CompleteStart();
         }

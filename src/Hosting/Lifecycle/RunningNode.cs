@@ -143,10 +143,16 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     /// <inheritdoc cref="MembershipKeeper.LeaveIfRemovedAsync"/>
     public Task LeaveIfRemovedAsync() => _membership.LeaveIfRemovedAsync();
 
-    /// <summary>Starts the keepers, the scrubber and the archive, and answers nodes that ask to join.</summary>
+    /// <summary>Answers nodes that ask to join.</summary>
+    public void AnswerPeers() => Runtime.Owner = this;
+
+    /// <inheritdoc cref="EmptyFounderKeeper.YieldToEarlierClusterAsync"/>
+    public Task<bool> YieldToEarlierClusterAsync(CancellationToken cancellationToken) =>
+        _founder.YieldToEarlierClusterAsync(_node.Clock, cancellationToken);
+
+    /// <summary>Starts the keepers, the scrubber and the archive.</summary>
     public void Start()
     {
-        Runtime.Owner = this;
         ObserveMetrics();
         _scrubber.Start();
         if (_singleStart is { IsPossible: true })

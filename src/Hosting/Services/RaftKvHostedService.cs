@@ -65,8 +65,8 @@ internal sealed partial class RaftKvHostedService(
             // The application must stop all the same.
         }
 
-        // A removed node fails during its start. A host that is stopped while it starts throws, which would replace the exit code.
-        if (node.Lifecycle.IsRemoved)
+        // A displaced node fails during its start. A host that is stopped while it starts throws, which would replace the exit code.
+        if (node.Lifecycle.IsDisplaced)
             await node.Lifecycle.Parts.Clock.DelayAsync(TimeSpan.FromSeconds(3), lifetime.ApplicationStarted)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         lifetime.StopApplication();

@@ -99,6 +99,57 @@ public sealed class OtherLifeTests
     }
 
     [Fact]
+    public async Task The_emptied_first_node_of_a_grown_cluster_accepts_no_write()
+    {
+        const string address = "10.0.0.1:7001";
+        await using var cluster = new TestCluster(1, o => o.Members = [new("n1", address)]);
+        await (await cluster.StartAsync(0)).DefaultTenant.PutAsync("k", "v");
+        var second = await cluster.JoinAsync("n2", o => o.Join = address);
+        await (await cluster.JoinAsync("n3", o => o.Join = address)).FirstReady.WithPatience();
+        await cluster.StopAsync(0);
+        Directory.Delete(cluster.DirectoryOf(0), recursive: true);
+        await Task.Delay(TimeSpan.FromSeconds(20), Ambient.Time);
+
+        // A supervisor starts it again.
+        for (var start = 0; start < 3; start++)
+        {
+            var emptied = await cluster.StartAsync(0);
+            await Assert.ThrowsAsync<UnavailableException>(async () => await emptied.DefaultTenant.PutAsync("k", "lost"));
+            Assert.Contains("its earlier cluster still has a member", await emptied.Failure, StringComparison.Ordinal);
+            await cluster.StopAsync(0);
+        }
+
+        Assert.Equal("v", (await second.DefaultTenant.GetAsync("k"))?.Text);
+    }
+
+    [Fact]
+    public async Task A_node_joins_a_founder_that_still_waits_for_earlier_members()
+    {
+        const string address = "10.0.0.1:7001";
+        await using var cluster = new TestCluster(1, o => o.Members = [new("n1", address)]);
+        var founding = cluster.StartAsync(0);
+        await Task.Delay(TimeSpan.FromSeconds(1), Ambient.Time);
+        Assert.False(founding.IsCompleted);
+        await (await cluster.JoinAsync("n2", o => o.Join = address)).DefaultTenant.PutAsync("k", "v");
+        Assert.Equal("v", (await (await founding).DefaultTenant.GetAsync("k"))?.Text);
+    }
+
+    [Theory]
+    [InlineData("10.0.0.1:7001", true)]
+    [InlineData("127.0.0.1:7001", false)]
+    public async Task Only_the_first_start_of_a_founder_that_other_machines_can_reach_waits(string address, bool waits)
+    {
+        await using var cluster = new TestCluster(1, o => o.Members = [new("n1", address)]);
+        foreach (var expected in new[] { waits, false })
+        {
+            var began = Ambient.Time.GetTimestamp();
+            await (await cluster.StartAsync(0)).DefaultTenant.PutAsync("k", "v");
+            Assert.Equal(expected, Ambient.Time.GetElapsedTime(began) >= TimeSpan.FromSeconds(2));
+            await cluster.StopAsync(0);
+        }
+    }
+
+    [Fact]
     public async Task An_old_member_ends_the_restarts_of_a_founder_only_until_one_has_succeeded()
     {
         await using var cluster = new TestCluster(1);
