@@ -46,14 +46,17 @@ internal sealed class EmptyFounderKeeper(OpenNode open, Catalogue catalogue, Raf
         if (open.Runtime.Now >= _until || !IsSingleFounder
             || !HostPort.TryParse(open.Runtime.Members.Members[0].Address, AddressUse.Advertise, out var own, out _) || own.IsLoopback)
             return false;
-        await clock.DelayAsync(QuietTime, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        // A start that ends during the wait leaves it to the next one.
+        open.Starts.RecordClaimed();
+        await clock.DelayAsync(QuietTime, cancellationToken).ConfigureAwait(false);
         (_claim, _claimedAt) = (open.Runtime.Refusals.TakeStrangersClaim(), open.Runtime.Now);
         if (_claim is null)
+        {
+            open.Starts.ClearClaimed();
             return false;
-        if (open.Directory.IsNew)
-            Stop();
-        else
-            await StopIfEmptyAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
+        await StopIfEmptyAsync(cancellationToken).ConfigureAwait(false);
         return open.Runtime.Failure.IsCompleted;
     }
 
@@ -85,15 +88,13 @@ internal sealed class EmptyFounderKeeper(OpenNode open, Catalogue catalogue, Raf
             PartitionRoute.Catalogue, OperationKind.Read, command => GetCommand.Encode(command, CatalogueKeys.LastPartition), cancellationToken)
             .ConfigureAwait(false);
         if (key.Status == ResultStatus.NotFound && partition.Status == ResultStatus.NotFound)
-            Stop();
-        else
-            _until = long.MinValue;
-    }
+        {
+            open.Starts.RecordClaimed();
+            open.Runtime.Fail($"this node has no data, and its earlier cluster still has a member: {_claim}");
+            _until = long.MaxValue;
+            return;
+        }
 
-    private void Stop()
-    {
-        open.Starts.RecordClaimed();
-        open.Runtime.Fail($"this node has no data, and its earlier cluster still has a member: {_claim}");
-        _until = long.MaxValue;
+        _until = long.MinValue;
     }
 }

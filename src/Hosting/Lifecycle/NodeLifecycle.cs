@@ -184,9 +184,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
             _running = running;
             _ = ReportFailureAsync(open.Runtime.Failure);
             _ = _lostWork.EndCallsOnFailureAsync(open.Runtime.Shutdown, Parts.OpenCalls);
-            running.AnswerPeers();
-            _hasYielded = Starter is null && await running.YieldToEarlierClusterAsync(either.Token).ConfigureAwait(false);
-            running.Start();
+            await StartKeepersAsync(running, either.Token).ConfigureAwait(false);
             _ = ClosePortOnFailureAsync();
             Parts.AdmitRequests();
             if (!IsDisplaced)
@@ -237,6 +235,25 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         if (open.Directory.Keys is { } keys)
             NodeLog.MasterKeyInUse(logger, keys.MasterKeyId);
         return open;
+    }
+
+    private async Task StartKeepersAsync(RunningNode running, CancellationToken cancellationToken)
+    {
+        running.AnswerPeers();
+        try
+        {
+            _hasYielded = Starter is null && await running.YieldToEarlierClusterAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch
+        {
+            // The node may be a second cluster, and must not serve. The stop waits for this call, so it is not awaited.
+            _ = StopAsync(CancellationToken.None);
+            throw;
+        }
+        finally
+        {
+            running.Start();
+        }
     }
 
     private async Task PrepareToServeAsync(ILoggerFactory loggers, CancellationToken cancellationToken)

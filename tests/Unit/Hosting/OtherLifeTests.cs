@@ -110,6 +110,8 @@ public sealed class OtherLifeTests
         Directory.Delete(cluster.DirectoryOf(0), recursive: true);
         await Task.Delay(TimeSpan.FromSeconds(20), Ambient.Time);
 
+        using var interruption = new CancellationTokenSource(TimeSpan.FromSeconds(1), Ambient.Time);
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => RaftKvNode.StartAsync(cluster.OptionsOf(0), null, interruption.Token));
         // A supervisor starts it again.
         for (var start = 0; start < 3; start++)
         {
