@@ -87,6 +87,7 @@ public sealed partial class ScriptTests
     [Fact]
     public async Task A_script_removes_thirty_thousand_jobs_with_six_keys_each()
     {
+        Executor.CallerClock = new StoppedClock();
         await RunAsync("MSET 1 a 30000e b");
         Executor.Fault = static operation =>
             CommandCheck.IsWithinLimits(operation.Command.Span, out _) ? null : (OperationStatus.Unavailable, "a node would refuse it");
