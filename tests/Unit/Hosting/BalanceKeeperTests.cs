@@ -118,6 +118,25 @@ public sealed class BalanceKeeperTests
     }
 
     [Fact]
+    public async Task A_guard_that_a_rollback_brings_back_prevents_the_split()
+    {
+        await using var cluster = await StartAsync();
+        var node = cluster.Nodes[0].Node;
+        await node.Tenants.CreateAsync("busy");
+        await node.Tenants.Open("busy").GuardAsync("job/", "runner");
+        using var backup = new MemoryStream();
+        await node.BackupAsync(backup);
+        await node.Tenants.Open("busy").UnguardAsync("job/");
+        await node.Tenants.AlterAsync("busy", settings => settings with { MaxPartitions = 2 });
+        backup.Position = 0;
+        await node.RestoreAsync(backup, new() { Tenants = ["busy"], Replace = true });
+
+        await UseAsync(node, ["busy"], i => $"k{i}", After(seconds: 12));
+        Assert.Single((await node.Tenants.DescribeAsync("busy")).Groups);
+        Assert.Contains("a split could separate guarded keys", node.Describe().Balancing!.Wait, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_lower_maximum_ends_a_doubling_that_has_begun()
     {
         await using var cluster = await StartAsync();
