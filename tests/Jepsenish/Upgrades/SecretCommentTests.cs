@@ -7,7 +7,7 @@ using Xunit;
 
 namespace RaftKv.Tests.Jepsenish.Upgrades;
 
-/// <summary>A cluster of version 0.3 whose secret file begins with a comment is upgraded as docs/guide/upgrade.md says.</summary>
+/// <summary>A cluster of version 0.3 whose secret file begins with a comment is upgraded as CHANGELOG.md says.</summary>
 [Collection(RealProcesses.Name)]
 [Trait(Tier.Name, Tier.Wide.Releases)]
 [SupportedOSPlatform("linux")]
