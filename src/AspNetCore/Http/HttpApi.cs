@@ -71,6 +71,7 @@ internal static class HttpApi
             TokenApi.Map(app, tenants);
             MoveApi.Map(app, tenants);
             ImportApi.Map(app, tenants);
+            QueueApi.MapForAllTenants(app, tenants);
             ConsoleApi.Map(app, tenants.Parts, GuardedTime.Instance);
             var keys = app.MapGroup("").WithMetadata(new RouteRights(RouteAccess.WriteTenant));
             var (data, locks) = (OutcomeApi.WithReceipts(keys), OutcomeApi.WithReceipts(keys, shouldAwaitKey: false));

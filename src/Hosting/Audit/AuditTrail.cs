@@ -37,8 +37,11 @@ internal sealed class AuditTrail(Catalogue catalogue, string node, CancellationT
     /// <summary>The actions on dead letters.</summary>
     public const string RetryDeadLetters = "retryDeadLetters", DiscardDeadLetter = "discardDeadLetter";
 
+    /// <summary>An administrator's action on the dead letters of all tenants.</summary>
+    public const string RetryDeadLettersOfTenants = "retryDeadLettersOfTenants";
+
     /// <summary>The actions that only HTTP records. In .NET they are an application's ordinary writes.</summary>
-    public const string CancelMessage = "cancelMessage", DeleteRange = "deleteRange";
+    public const string CancelMessage = "cancelMessage", DeleteRange = "deleteRange", PauseQueue = "pauseQueue", ResumeQueue = "resumeQueue";
 
     /// <summary>Number of records that a node writes between two removals of old ones.</summary>
     public const int TrimInterval = 100;
@@ -74,7 +77,8 @@ internal sealed class AuditTrail(Catalogue catalogue, string node, CancellationT
     public AuditAction Begin(string who, string address, string action, string detail) =>
         Begin(IsTenantAction(action) ? QueueActions : Actions, who, address, action, detail, null);
 
-    public static bool IsTenantAction(string action) => action is RetryDeadLetters or DiscardDeadLetter or CancelMessage or DeleteRange;
+    public static bool IsTenantAction(string action) =>
+        action is RetryDeadLetters or DiscardDeadLetter or CancelMessage or DeleteRange or PauseQueue or ResumeQueue;
 
     /// <summary>Tells the methods that the caller's method awaits from here on that their action is recorded already.</summary>
     public static void SetRecorded() => IsRecorded.Value = true;

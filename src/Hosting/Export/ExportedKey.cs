@@ -4,6 +4,7 @@ using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Streams;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting.Collections;
 
 namespace RaftKv.Hosting.Export;
 
@@ -15,7 +16,7 @@ internal sealed class ExportedKey(LineWriter lines, int database, byte[] key, Va
     public void WriteValue(ReadOnlySpan<byte> value) => Begin(LineKind.Value).Value("value", value).End();
 
     public void WriteMessage(DatedMessage message) => Begin(LineKind.Queue).Value("value", message.Value)
-        .Bytes("id", message.State.Id.Span, isOptional: true).Date("addedAt", message.State.AddedAt).Date("dueAt", message.DueAt)
+        .Bytes("id", TraceInId.OwnIdOf(message.State.Id.Span), isOptional: true).Date("addedAt", message.State.AddedAt).Date("dueAt", message.DueAt)
         .Number("attempts", message.State.Attempts, unless: 0).Number("earlierAttempts", message.State.EarlierAttempts, unless: 0)
         .Bytes("error", message.State.Error.Span, isOptional: true).End();
 

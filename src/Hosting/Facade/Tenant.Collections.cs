@@ -95,7 +95,7 @@ public sealed partial class Tenant
     public TenantQueue<T> Queue<T>(string name, IValueSerializer<T> serializer, QueueOptions? options = null) =>
         Client.Queue(name, serializer, options);
 
-    /// <summary>Lists the queues that have messages or dead letters. The numbers of each queue are one consistent read.</summary>
+    /// <summary>Lists the queues that have messages, dead letters or a pause. The numbers of each queue are one consistent read.</summary>
     /// <remarks>
     /// The list looks through the names of all keys, up to 10,000 in a request. Queues whose names have a {tag} after other characters come last.
     /// A queue that gets its first message or loses its last one meanwhile can be missing or repeated.

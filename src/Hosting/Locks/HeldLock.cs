@@ -194,6 +194,7 @@ public sealed class HeldLock : IAsyncDisposable
     /// <summary>Renews this lock with a request of its own, which finds a partition that has moved.</summary>
     internal async Task RenewAsync()
     {
+        RequestMetrics.SuppressSpans();
         try
         {
             var askedAt = _renewer.Now;

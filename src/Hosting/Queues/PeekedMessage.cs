@@ -17,7 +17,7 @@ public sealed class PeekedMessage<T>
         (_serializer, Bytes, Length) = (serializer, message.Value, message.Length);
         Id = queue.IdOf(message.Number, state);
         Attempts = int.CreateSaturating(state.Attempts + (queue.HasDeadLetters ? 0 : state.EarlierAttempts));
-        EnqueueId = state.Id.IsEmpty ? null : Encoding.UTF8.GetString(state.Id.Span);
+        EnqueueId = TraceInId.OwnIdOf(state.Id.Span) is { IsEmpty: false } id ? Encoding.UTF8.GetString(id) : null;
         Error = state.Error.IsEmpty ? null : Encoding.UTF8.GetString(state.Error.Span);
         (EnqueuedAt, DueAt) = (client.ToDate(queue.DueKey, state.AddedAt), client.ToDate(queue.DueKey, message.DueAt));
         State = message.DueAt <= client.LogTimeOf(queue.DueKey) ? QueueMessageState.Ready

@@ -147,11 +147,11 @@ internal sealed class QueueChannel(WriteOrder order, Action unregister) : WriteO
     {
         lock (Gate)
         {
-            var receiver = _receivers.Find(static r => r.IsDue && r.Wanted > 0);
+            var receiver = _receivers.Find(static r => r.IsDue && r.CanTake);
             var items = _wasRefused && receiver is not null ? [] : DequeueShared(asksForRoom: _room is null);
             // A take costs little in a command that is sent anyway, but a quota of operations could refuse it.
             if (items.Count > 0)
-                receiver ??= _receivers.Find(static r => r.Wanted > 0 && !r.Queue.IsLimited);
+                receiver ??= _receivers.Find(static r => r.CanTake && !r.Queue.IsLimited);
             (_wasRefused, _isRunning) = (false, receiver is not null || items.Count > 0);
             if (receiver is not null && _receivers.Remove(receiver))
                 _receivers.Add(receiver);

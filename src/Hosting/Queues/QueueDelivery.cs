@@ -98,9 +98,20 @@ internal sealed class QueueDelivery
             return _isCompleted && settlement == Settlement.Complete;
         _isSettling = true;
         IsCompleting = settlement == Settlement.Complete;
-        var isValid = settlement == Settlement.Complete && mayShare
-            ? await Queue.Node.SendAsync(new QueueItem(Queue) { Completed = this }, cancellationToken).ConfigureAwait(false)
-            : await Queue.TrySettleAsync(Queue.EncodeSettle(settlement, delay, error, this), null, cancellationToken).ConfigureAwait(false);
+        using var span = QueueSpans.StartSettle(this, settlement);
+        bool isValid;
+        try
+        {
+            isValid = settlement == Settlement.Complete && mayShare
+                ? await Queue.Node.SendAsync(new QueueItem(Queue) { Completed = this }, cancellationToken).ConfigureAwait(false)
+                : await Queue.TrySettleAsync(Queue.EncodeSettle(settlement, delay, error, this), null, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception e) when (span is not null)
+        {
+            QueueSpans.SetError(span, e);
+            throw;
+        }
+
         if (!isValid)
             MarkLost();
         End(isValid && settlement == Settlement.Complete);

@@ -17,4 +17,7 @@ public sealed class QueueDescription
 
     /// <summary>Time for which the oldest ready message has been due; zero if none is ready.</summary>
     public TimeSpan OldestWait { get; init; }
+
+    /// <summary>True if the queue is paused, so that workers take no messages.</summary>
+    public bool IsPaused { get; init; }
 }

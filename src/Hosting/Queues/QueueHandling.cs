@@ -36,6 +36,7 @@ internal static class QueueHandling
     {
         var stored = message.Delivery.Queue;
         var (delivery, failure, hasBegun) = (message.Delivery, default(Exception), false);
+        using var span = IsStopped() ? null : QueueSpans.StartProcess(delivery);
         try
         {
             var either = new CancellationSignal(stored.Node.Logger, stored.Node.Time);
@@ -50,6 +51,7 @@ internal static class QueueHandling
 #pragma warning restore CA1031
         {
             failure = e;
+            QueueSpans.SetError(span, e);
         }
 
         var (isStopped, isLost) = (IsStopped(), message.Lost.IsCancellationRequested);

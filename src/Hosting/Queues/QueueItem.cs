@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Queues;
@@ -37,6 +38,9 @@ internal sealed class QueueItem(StoredQueue queue) : TaskCompletionSource<bool>(
     /// <summary>Submits a command of the item's own before it returns.</summary>
     public async ValueTask<bool> SendAsync(CancellationToken cancellationToken = default)
     {
+        // The channel sends most items outside the traces of their callers.
+        if (RequestMetrics.IsTracing && Activity.Current is null)
+            RequestMetrics.SuppressSpans();
         var timeout = queue.Client.Timeout - Waited;
         if (timeout <= TimeSpan.Zero)
             throw new UnavailableException(UnavailableCause.Other,

@@ -42,14 +42,16 @@ internal static class QueueListing
     }
 
     /// <summary>Returns null for a key whose prefix no name leads to.</summary>
-    public static QueueDescription? DescribeQueue(ReadOnlySpan<byte> key, QueueCounts counts)
+    public static QueueDescription? DescribeQueue(ReadOnlySpan<byte> key, QueueCounts counts, IReadOnlySet<string>? paused = null)
     {
         var prefix = QueueKeys.PrefixOf(key, out _);
         if (!KeyPartitioner.HasTag(prefix) || !Utf8.IsValid(prefix))
             return null;
+        var text = Encoding.UTF8.GetString(prefix);
         return new QueueDescription
         {
-            Name = Encoding.UTF8.GetString(prefix is [(byte)'{', .. var tag, (byte)'}'] && !tag.ContainsAny("{}"u8) ? tag : prefix),
+            Name = StoredQueue.NameOf(text),
+            IsPaused = paused?.Contains(text) == true,
             Ready = counts.Ready,
             NotDue = counts.NotDue,
             Dead = counts.Dead,
@@ -58,10 +60,13 @@ internal static class QueueListing
     }
 
     /// <summary>Lists the queues behind a key, and between them the keys at which pages have ended.</summary>
+    /// <remarks>A paused queue without messages has only the key of its pause, so it is listed at the place of that key.</remarks>
     private static async IAsyncEnumerable<(ReadOnlyMemory<byte> Key, QueueDescription? Queue)> FindQueuesAsync(
         this TenantClient client, byte[]? after, ScanOptions options, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         client = client.Pin();
+        var pauses = await client.ScanPausesAsync(options, cancellationToken).ConfigureAwait(false);
+        var paused = pauses.Select(PrefixOfPause).ToHashSet();
         var first = FirstQueueKey.ToArray();
         (byte[] From, byte[] End)[] ranges = after is not null && after.AsSpan().SequenceCompareTo(first) < 0
             ? [(after, first)] : [(after ?? first, []), ([], first)];
@@ -71,13 +76,48 @@ internal static class QueueListing
                 QueueListCommand.Encode(operation.Command, client.Executor.TimeOf(operation.Group).Now, page.From.Span, page.IsExclusive, end))
             {
                 HasLogTime = true,
-                IsLaterPage = from != ranges[0].From,
+                IsLaterPage = true,
             };
+            var ahead = new Queue<byte[]>(pauses.Where(key => end.Length == 0 && key.AsSpan().SequenceCompareTo(from) > 0));
             await foreach (var entry in scan.RunAsync(from, cancellationToken).ConfigureAwait(false))
             {
+                while (ahead.TryPeek(out var pause) && pause.AsSpan().SequenceCompareTo(entry.Key.Span) <= 0)
+                    yield return (pause, await client.DescribeIfEmptyAsync(ahead.Dequeue(), options, cancellationToken).ConfigureAwait(false));
+                var counts = QueueCounts.Read(entry.Entry.Value.Span);
                 if (after is null || !entry.Key.Span.SequenceEqual(after))
-                    yield return (entry.Key, QueueCounts.Read(entry.Entry.Value.Span) is { } counts ? DescribeQueue(entry.Key.Span, counts) : null);
+                    yield return (entry.Key, counts is null ? null : DescribeQueue(entry.Key.Span, counts.Value, paused));
             }
+
+            foreach (var pause in ahead)
+                yield return (pause, await client.DescribeIfEmptyAsync(pause, options, cancellationToken).ConfigureAwait(false));
         }
+    }
+
+    /// <summary>Returns the keys of the tenant's pauses in their order.</summary>
+    private static ValueTask<List<byte[]>> ScanPausesAsync(this TenantClient client, ScanOptions options, CancellationToken cancellationToken) =>
+        client.Scan(Encoding.UTF8.GetBytes(QueuePause.KeyPrefix), default, default, options with { KeysOnly = true }, cancellationToken)
+            .Where(static entry => KeyPartitioner.HasTag(entry.Key.Span) && Utf8.IsValid(entry.Key.Span))
+            .Select(static entry => entry.Key.ToArray()).ToListAsync(cancellationToken);
+
+    private static string PrefixOfPause(byte[] key) => Encoding.UTF8.GetString(key.AsSpan(QueuePause.KeyPrefix.Length));
+
+    /// <summary>Returns null if the queue of a pause has messages or dead letters, or if its keys are no queue's.</summary>
+    private static async Task<QueueDescription?> DescribeIfEmptyAsync(
+        this TenantClient client, byte[] pause, ScanOptions options, CancellationToken cancellationToken)
+    {
+        var (queue, read) = (new StoredQueue(client, PrefixOfPause(pause), new()), new ReadOptions { Consistency = options.Consistency });
+        try
+        {
+            return await IsEmptyAsync(queue).ConfigureAwait(false) && await IsEmptyAsync(queue.DeadLetters).ConfigureAwait(false)
+                ? new QueueDescription { Name = queue.Name, IsPaused = true } : null;
+        }
+        catch (Exception e) when (e is WrongValueException or TooLongException)
+        {
+            return null;
+        }
+
+        async Task<bool> IsEmptyAsync(StoredQueue part) =>
+            await client.SendPageAsync(isLater: true, () => part.CountAsync(read, cancellationToken), null, cancellationToken)
+                .ConfigureAwait(false) == 0;
     }
 }

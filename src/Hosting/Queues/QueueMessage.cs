@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Text;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Hosting.Requests;
@@ -17,7 +18,7 @@ public sealed class QueueMessage<T> : IAsyncDisposable
     {
         var state = delivery.State;
         Delivery = delivery;
-        EnqueueId = state.Id.IsEmpty ? null : Encoding.UTF8.GetString(state.Id.Span);
+        EnqueueId = TraceInId.OwnIdOf(state.Id.Span) is { IsEmpty: false } id ? Encoding.UTF8.GetString(id) : null;
         Error = state.Error.IsEmpty ? null : Encoding.UTF8.GetString(state.Error.Span);
         EnqueuedAt = delivery.Queue.Client.ToDate(delivery.Queue.DueKey, state.AddedAt);
         try
@@ -56,6 +57,10 @@ public sealed class QueueMessage<T> : IAsyncDisposable
 
     /// <summary>Fires when another worker may get the message, because this node could not renew it. Exceptions of callbacks are logged.</summary>
     public CancellationToken Lost => Delivery.Lost;
+
+    /// <summary>Context of the span that has added the message, as the parent of your own span. The default if the message has none.</summary>
+    /// <remarks>Only a message that was added in a sampled trace, and without an <see cref="EnqueueId"/>, has a context.</remarks>
+    public ActivityContext TraceContext => TraceInId.ContextOf(Delivery.State.Id.Span);
 
     internal QueueDelivery Delivery { get; }
 

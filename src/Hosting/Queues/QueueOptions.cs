@@ -5,13 +5,16 @@ namespace RaftKv.Hosting.Collections;
 /// <summary>Options of a queue's workers. They belong to the handle and are not stored, so give all workers the same.</summary>
 public sealed class QueueOptions
 {
-    private static readonly TimeSpan LongestDelay = TimeSpan.FromHours(1);
+    private static readonly TimeSpan Hour = TimeSpan.FromHours(1);
 
     /// <summary>Number of attempts before a message becomes a dead letter; at least 1. Defaults to 5.</summary>
     public int MaxAttempts { get; init => field = Allowed.AtLeast(value, 1); } = 5;
 
-    /// <summary>Time before the second attempt, from 0 to an hour. It doubles each time, up to an hour. Defaults to 1 s.</summary>
-    public TimeSpan RetryDelay { get; init => field = Allowed.Between(value, TimeSpan.Zero, LongestDelay); } = TimeSpan.FromSeconds(1);
+    /// <summary>Time before the second attempt, from 0 to an hour. It doubles up to <see cref="MaxRetryDelay"/>. Defaults to 1 s.</summary>
+    public TimeSpan RetryDelay { get; init => field = Allowed.Between(value, TimeSpan.Zero, Hour); } = TimeSpan.FromSeconds(1);
+
+    /// <summary>Maximum time between a failed attempt and the next one, from 0 to a day. Defaults to an hour.</summary>
+    public TimeSpan MaxRetryDelay { get; init => field = Allowed.Between(value, TimeSpan.Zero, TimeSpan.FromDays(1)); } = Hour;
 
     /// <summary>
     /// Time after which others get the messages of a node that has died, from 100 ms to a day. Defaults to 30 s. From the second attempt on,
@@ -23,5 +26,5 @@ public sealed class QueueOptions
 
     /// <summary>Returns the time between an attempt that has failed and the next one.</summary>
     internal TimeSpan DelayAfter(int attempt) =>
-        TimeSpan.FromTicks((long)Math.Min(Math.ScaleB((double)RetryDelay.Ticks, attempt - 1), LongestDelay.Ticks));
+        TimeSpan.FromTicks((long)Math.Min(Math.ScaleB((double)RetryDelay.Ticks, attempt - 1), MaxRetryDelay.Ticks));
 }

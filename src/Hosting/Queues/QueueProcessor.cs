@@ -86,7 +86,7 @@ internal sealed class QueueProcessor<T>(TenantQueue<T> queue, StoredQueue stored
     {
         try
         {
-            return await queue.DequeueAsync(stop).ConfigureAwait(false);
+            return await queue.ReceiveAsync(stop).ConfigureAwait(false);
         }
         catch (Exception e) when (e.IsObstacle() || stop.IsCancellationRequested)
         {

@@ -19,6 +19,12 @@ internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel) : I
     private readonly LinkedList<TaskCompletionSource<QueueDelivery>> _waiters = [];
     private readonly KeySignal _signal = new(queue.Client, queue.DueKey, queue.Node.Stopping);
 
+    // Not the object of the handle: a read by another caller would end the idle state without a call of the channel.
+    private readonly QueuePause _pause = new(queue);
+
+    // True from a read that has found due messages until their take. Otherwise slow commands could make each read of the pause too old.
+    private bool _isTakeAllowed;
+
     // Set while a take is under way.
     private TaskCompletionSource? _taking;
 
@@ -34,11 +40,14 @@ internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel) : I
 
     public StoredQueue Queue => queue;
 
-    public int Wanted => _waiters.Count;
+    /// <summary>True if callers wait, and a recent read has found no pause.</summary>
+    public bool CanTake => Wanted > 0 && (_isTakeAllowed || _pause.IsKnownAbsent);
 
     public bool IsDue { get; private set; }
 
-    private bool IsIdle => Wanted > 0 && !IsDue && _taking is null;
+    private int Wanted => _waiters.Count;
+
+    private bool IsIdle => Wanted > 0 && !(IsDue && CanTake) && _taking is null;
 
     private bool IsUnused => Wanted == 0 && _users == 0 && _taking is null;
 
@@ -92,7 +101,7 @@ internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel) : I
     /// <summary>Returns the number of messages to take.</summary>
     public int BeginTake()
     {
-        (IsDue, _taking) = (false, new(TaskCreationOptions.RunContinuationsAsynchronously));
+        (IsDue, _isTakeAllowed, _taking) = (false, false, new(TaskCreationOptions.RunContinuationsAsynchronously));
         return Wanted;
     }
 
@@ -156,7 +165,7 @@ internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel) : I
             Fail(error);
     }
 
-    /// <summary>Waits until the queue may have changed or a message is due, and reads the queue.</summary>
+    /// <summary>Waits until the queue may have changed or a message is due, and reads the queue when it is not paused.</summary>
     private async Task WatchAsync((long Wait, ulong Revision, long At)? known)
     {
         try
@@ -176,10 +185,17 @@ internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel) : I
                     return;
             }
 
+            if (await _pause.BlocksTakesAsync(queue.Node.Stopping).ConfigureAwait(false))
+            {
+                await queue.Client.Clock.DelayAsync(QueuePause.ReadInterval, queue.Node.Stopping).ConfigureAwait(false);
+                return;
+            }
+
             var read = await queue.PeekAsync(isOfWorker: true, queue.Node.Stopping).ConfigureAwait(false);
             lock (channel.Gate)
             {
                 Note(read.Wait, read.Revision);
+                _isTakeAllowed = IsDue && Wanted > 0;
                 if (IsDue)
                     channel.OnCall(sendsAtOnce: true);
             }
@@ -203,7 +219,7 @@ internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel) : I
 
     private void Fail(Exception error)
     {
-        (_known, IsDue) = (null, false);
+        (_known, IsDue, _isTakeAllowed) = (null, false, false);
         if (error is OutcomeUnknownException)
         {
             // Messages of this take come back after their lease. The next read shows whether the cluster answers.
@@ -223,6 +239,7 @@ internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel) : I
             if (!waiter.Value.TrySetCanceled(token))
                 return;
             _waiters.Remove(waiter);
+            _isTakeAllowed &= Wanted > 0;
             EndIfUnused();
         }
     }

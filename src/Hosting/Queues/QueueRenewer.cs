@@ -1,5 +1,6 @@
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Collections;
 
@@ -67,6 +68,7 @@ internal sealed class QueueRenewer(StoredQueue queue, Lock gate, Action unregist
 
     private async Task RenewAsync(QueueDelivery[] deliveries)
     {
+        RequestMetrics.SuppressSpans();
         var askedAt = queue.Node.Time.GetTimestamp();
         try
         {

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text;
 using RaftKv.Consensus.Tenants;
@@ -49,7 +50,11 @@ internal sealed class StoredQueue
     /// <summary>Beginning of all keys. It has a hash tag.</summary>
     public string Prefix { get; }
 
+    public string Name => field ??= NameOf(Prefix);
+
     public QueueOptions Options { get; }
+
+    public QueuePause Pause => field ??= new(this);
 
     /// <summary>The key that routes requests. Every change of a message's time changes it.</summary>
     public byte[] DueKey { get; }
@@ -66,12 +71,17 @@ internal sealed class StoredQueue
 
     public bool CanExchange => Client.Executor.FeatureLevel >= FeatureLevel.Of(CommandKind.QueueExchange);
 
+    public bool CanPoll => Client.Executor.FeatureLevel >= FeatureLevel.Of(CommandKind.QueuePoll);
+
     /// <summary>True if the tenant has a quota of operations, which admits each new message by itself.</summary>
     public bool IsLimited => Client.Limiter is { LimitsOperations: true };
 
     public bool HasDeadLetters => _keysWithDeadLetters is not null;
 
     public StoredQueue DeadLetters => HasDeadLetters ? field ??= new(Client, DeadPrefixOf(Prefix), Options) : this;
+
+    /// <summary>Returns the shortest name that opens the queue with a prefix.</summary>
+    public static string NameOf(string prefix) => prefix is ['{', .. var tag, '}'] && !tag.AsSpan().ContainsAny('{', '}') ? tag : prefix;
 
     /// <summary>
     /// Returns the number of a message, and a hash of the tenant, the queue and the time of adding. Numbers alone repeat in other queues and in a
@@ -150,6 +160,10 @@ internal sealed class StoredQueue
         return await SendAsync(command, null, cancellationToken).ConfigureAwait(false);
     }
 
+    /// <summary>Returns the number of messages, without dead letters.</summary>
+    public ValueTask<long> CountAsync(ReadOptions options, CancellationToken cancellationToken) =>
+        new StoredCollection(Client, DueKey, ValueKind.SortedSet).CountAsync(options, cancellationToken);
+
     /// <summary>True if a message has its time and its value. Waits for the transactions that are adding or completing messages.</summary>
     public async ValueTask<bool> ContainsAsync(byte[] number, CancellationToken cancellationToken) =>
         (await BrowseAsync(number, 0, 0, cancellationToken).ConfigureAwait(false)).Messages.Count > 0;
@@ -159,7 +173,8 @@ internal sealed class StoredQueue
     /// <param name="cancellationToken">Ends the wait.</param>
     public async ValueTask<(long Wait, ulong Revision)> PeekAsync(bool isOfWorker, CancellationToken cancellationToken)
     {
-        var isPoll = Client.Executor.FeatureLevel >= FeatureLevel.Of(CommandKind.QueuePoll);
+        RequestMetrics.SuppressSpans();
+        var isPoll = CanPoll;
         var query = CollectionCommands.Encode(into => QueuePeekCommand.Encode(into, DueKey, isPoll));
         var result = await SendAsync(Client, query, null, cancellationToken, isOfWorker).ConfigureAwait(false);
         // A call must see the messages of transactions that have committed. A worker hears of them through its watch.
@@ -182,6 +197,9 @@ internal sealed class StoredQueue
     /// <returns>The room is that of <see cref="QueueExchangeCommand.ReadRoom"/>; null without items.</returns>
     public async Task<((long Wait, ulong Revision, List<QueueDelivery> Deliveries) Take, int? Room)> ExchangeAsync(int count, List<QueueItem> items)
     {
+        // The command serves many callers. It belongs to a trace only if one of them sends it with a new message.
+        if (RequestMetrics.IsTracing && (Activity.Current is null || !items.Exists(static item => item.Addition is not null)))
+            RequestMetrics.SuppressSpans();
         var askedAt = Node.Time.GetTimestamp();
         var source = Client.Pin();
         var result = new CommandResult(await SendAsync(source, EncodeExchange(count, items), null, CancellationToken.None).ConfigureAwait(false));

@@ -10,6 +10,9 @@ namespace RaftKv.Hosting.Collections;
 internal sealed class TenantConsumer<T>(
     WorkerPool<T> pool, string tenant, TenantQueue<T> queue, Func<QueueMessage<T>, CancellationToken, Task> handler, CancellationToken stop)
 {
+    /// <summary>Time between two reads of a pause. No change reports its end, and thousands of tenants can be paused.</summary>
+    private const long PausedMilliseconds = 5_000;
+
     private readonly StoredQueue _stored = queue.Stored;
     private readonly QueueBackoff _backoff = new(queue.Stored.Node.Time);
     private readonly Backoff _retries = new(QueueBackoff.Pause, 8 * QueueBackoff.Pause);
@@ -149,7 +152,7 @@ internal sealed class TenantConsumer<T>(
             // The wait for slots can take as long as other tenants' handlers.
             if (!pool.ShouldServe(tenant))
                 return 0;
-            var taking = _stored.TakeAsync(slots);
+            var taking = TakeUnlessPausedAsync(slots);
             if (!await pool.AwaitBrieflyAsync(taking).ConfigureAwait(false))
             {
                 pool.NoteStall(Group);
@@ -177,6 +180,11 @@ internal sealed class TenantConsumer<T>(
             Gate.Exit();
         }
     }
+
+    private async Task<(long Wait, ulong Revision, List<QueueDelivery> Deliveries)> TakeUnlessPausedAsync(int count) =>
+        await _stored.Pause.BlocksTakesAsync(stop).ConfigureAwait(false)
+            ? (PausedMilliseconds, 0, [])
+            : await _stored.TakeAsync(count).ConfigureAwait(false);
 
     private async Task HandleAsync(QueueDelivery delivery)
     {

@@ -3,7 +3,6 @@ using System.Runtime.CompilerServices;
 using System.Text;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Queues;
-using RaftKv.Engine.Store;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
@@ -51,9 +50,7 @@ public sealed class TenantQueue<T>
         var id = options.Id is null ? [] : EncodeId(options.Id, nameof(options));
         var bytes = ValueBytes.Serialize(value, _serializer);
         TenantChecks.Value(_stored.Client.Limits, bytes.Length);
-        return _transaction is null
-            ? _stored.Node.SendAsync(new QueueItem(_stored) { Addition = _stored.EncodeAdd(bytes, options, id) }, cancellationToken)
-            : new TransactedQueue(_stored, _transaction).AddAsync(bytes, options, id, cancellationToken);
+        return QueueSpans.AreWanted ? AddInSpanAsync(bytes, options, id, cancellationToken) : AddAsync(bytes, options, id, cancellationToken);
     }
 
     /// <summary>Removes the message with this id that waits for its first attempt. Returns false if there is none.</summary>
@@ -97,21 +94,19 @@ public sealed class TenantQueue<T>
     public async Task<QueueMessage<T>> DequeueAsync(CancellationToken cancellationToken = default)
     {
         ThrowInTransaction();
-        while (true)
-        {
-            var delivery = await _stored.Node.ReceiveAsync(_stored, cancellationToken).ConfigureAwait(false);
-            if (await TryReadAsync(delivery).ConfigureAwait(false) is { } message)
-                return message;
-        }
+        var message = await ReceiveAsync(cancellationToken).ConfigureAwait(false);
+        QueueSpans.RecordReceive(message.Delivery);
+        return message;
     }
 
-    /// <summary>Like <see cref="DequeueAsync"/>, but returns null at once if no message is due.</summary>
+    /// <summary>Like <see cref="DequeueAsync"/>, but returns null at once if no message is due or the queue is paused.</summary>
     /// <exception cref="OutcomeUnknownException">A message may have been taken. It comes back after the lease time.</exception>
     public async Task<QueueMessage<T>?> TryDequeueAsync(CancellationToken cancellationToken = default)
     {
         ThrowInTransaction();
         var deadline = new RetryDeadline(_stored.Client.Executor, _stored.Client.Timeout);
-        while ((await _stored.PeekAsync(isOfWorker: false, cancellationToken).ConfigureAwait(false)).Wait == 0)
+        while ((await _stored.PeekAsync(isOfWorker: false, cancellationToken).ConfigureAwait(false)).Wait == 0
+            && !await _stored.Pause.BlocksTakesAsync(cancellationToken).ConfigureAwait(false))
         {
             var taking = _stored.TakeAsync(1);
             await ((Task)taking).WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -123,11 +118,43 @@ public sealed class TenantQueue<T>
 
             if ((await taking.ConfigureAwait(false)).Deliveries is [var delivery]
                 && await TryReadAsync(delivery).ConfigureAwait(false) is { } message)
+            {
+                QueueSpans.RecordReceive(delivery);
                 return message;
+            }
+
             deadline.Check("each due message went to another worker or to the dead letters");
         }
 
         return null;
+    }
+
+    /// <summary>Keeps the workers of all instances from taking messages, until <see cref="ResumeAsync"/>. New messages are still added.</summary>
+    /// <remarks>
+    /// The call takes a second, in which the workers learn of the pause. Running handlers go on, and a request for messages that is already under
+    /// way can still deliver them. The pause is stored with the tenant's data. Needs feature level 6.
+    /// </remarks>
+    public async Task PauseAsync(CancellationToken cancellationToken = default)
+    {
+        ThrowInTransaction();
+        var pinned = _stored.Pin();
+        // Only a queue that has messages is exempt from the quota. Otherwise pauses could add any number of keys to a full tenant.
+        var hasMessages = await pinned.CountAsync(default, cancellationToken).ConfigureAwait(false) > 0;
+        await pinned.Pause.SetAsync(isBeyondQuota: hasMessages, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Ends a pause, if there is one. Workers go on within a second, and workers for all tenants within five.</summary>
+    public Task ResumeAsync(CancellationToken cancellationToken = default)
+    {
+        ThrowInTransaction();
+        return _stored.Pause.ClearAsync(cancellationToken);
+    }
+
+    /// <summary>Returns true if the queue is paused.</summary>
+    public Task<bool> IsPausedAsync(CancellationToken cancellationToken = default)
+    {
+        ThrowInTransaction();
+        return _stored.Pause.IsSetAsync(cancellationToken);
     }
 
     /// <summary>Puts the dead letters back into the queue with new attempts. Returns their number.</summary>
@@ -171,7 +198,7 @@ public sealed class TenantQueue<T>
     public ValueTask<long> CountAsync(CancellationToken cancellationToken = default)
     {
         ThrowInTransaction();
-        return new StoredCollection(_stored.Client, _stored.DueKey, ValueKind.SortedSet).CountAsync(default, cancellationToken);
+        return _stored.CountAsync(default, cancellationToken);
     }
 
     /// <summary>Removes all messages at once, but no dead letters. Workers lose the messages that they have taken.</summary>
@@ -184,6 +211,17 @@ public sealed class TenantQueue<T>
     /// <summary>Returns the same queue as part of a transaction, to add or cancel messages. Its other methods throw.</summary>
     /// <exception cref="ArgumentException">The transaction belongs to another tenant.</exception>
     public TenantQueue<T> In(TenantTransaction transaction) => new(Name, _serializer, _stored, _stored.Check(transaction));
+
+    /// <summary>Like <see cref="DequeueAsync"/>, without a span.</summary>
+    internal async Task<QueueMessage<T>> ReceiveAsync(CancellationToken cancellationToken)
+    {
+        while (true)
+        {
+            var delivery = await _stored.Node.ReceiveAsync(_stored, cancellationToken).ConfigureAwait(false);
+            if (await TryReadAsync(delivery).ConfigureAwait(false) is { } message)
+                return message;
+        }
+    }
 
     /// <summary>Adds the run of a schedule in a transaction, also in a full tenant.</summary>
     internal ValueTask<bool> EnqueueBeyondQuotaAsync(TenantTransaction transaction, T value, string id)
@@ -232,6 +270,27 @@ public sealed class TenantQueue<T>
         await ((Task)taking).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (taking.IsCompletedSuccessfully)
             await QueueDelivery.ReleaseAsync((await taking.ConfigureAwait(false)).Deliveries).ConfigureAwait(false);
+    }
+
+    private ValueTask<bool> AddAsync(ReadOnlyMemory<byte> value, EnqueueOptions options, byte[] id, CancellationToken cancellationToken) =>
+        _transaction is null
+            ? _stored.Node.SendAsync(new QueueItem(_stored) { Addition = _stored.EncodeAdd(value, options, id) }, cancellationToken)
+            : new TransactedQueue(_stored, _transaction).AddAsync(value, options, id, cancellationToken);
+
+    private async ValueTask<bool> AddInSpanAsync(ReadOnlyMemory<byte> value, EnqueueOptions options, byte[] id, CancellationToken cancellationToken)
+    {
+        using var span = QueueSpans.StartSend(_stored, isInTransaction: _transaction is not null);
+        if (span is not null && options.Id is null && _stored.Client.Executor.FeatureLevel >= TraceInId.Level)
+            id = TraceInId.Encode(span, _stored.Client.Limits);
+        try
+        {
+            return await AddAsync(value, options, id, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception e) when (span is not null)
+        {
+            QueueSpans.SetError(span, e);
+            throw;
+        }
     }
 
     private async IAsyncEnumerable<PeekedMessage<T>> PeekPagesAsync([EnumeratorCancellation] CancellationToken cancellationToken)

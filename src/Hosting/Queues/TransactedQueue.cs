@@ -19,8 +19,9 @@ internal readonly struct TransactedQueue(StoredQueue queue, TenantTransaction tr
         cancellationToken.ThrowIfCancellationRequested();
         var isShared = transaction.QueueCommandCount < MaxShared && queue.CanShare(value.Length);
         var command = queue.EncodeAdd(value, options, id, isShared ? PostMode.Shared : PostMode.Plain);
+        // An id that only carries a trace context is unique, and needs no read.
         if (options.Id is not { } name)
-            return transaction.AddMessage(queue.DueKey, command, null);
+            return transaction.AddMessage(queue.DueKey, command, id.Length == 0 ? null : id);
         // The shared command itself requires a free id. A read through the transaction would hold all ids of the queue.
         var ids = Aside.Ids;
         return isShared && await transaction.ReadAsideAsync((left, token) => ids.GetAsync(name, left, token), cancellationToken)

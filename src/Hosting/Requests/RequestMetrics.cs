@@ -18,7 +18,7 @@ internal sealed class RequestMetrics(Meter meter)
 {
     private static readonly KeyValuePair<string, object?> SystemTag = new("db.system.name", "raftkv");
     private static readonly string[] Names = NamesOf(Enum.GetValues<CommandKind>());
-    private static readonly AsyncLocal<bool> IsInRequest = new();
+    private static readonly AsyncLocal<bool> IsInRequest = new(), IsUntraced = new();
 
     private readonly Histogram<double> _calls = meter.CreateHistogram(
         "db.client.operation.duration", "s", "Duration of a call of an embedded tenant.", advice: NodeInstruments.Durations);
@@ -38,6 +38,9 @@ internal sealed class RequestMetrics(Meter meter)
 
     /// <inheritdoc cref="Tracing.HasListeners"/>
     public static bool IsTracing => Tracing.HasListeners;
+
+    /// <summary>True within a method that has called <see cref="SuppressSpans"/>.</summary>
+    public static bool AreSpansSuppressed => IsUntraced.Value;
 
     /// <summary>Names of the tenants in the metrics.</summary>
     public BusyTenants Tenants { get; } = new();
@@ -71,9 +74,14 @@ internal sealed class RequestMetrics(Meter meter)
     /// <summary>Keeps the calls of the calling async method out of the load, because they serve a request that counts by itself.</summary>
     public static void EnterRequest() => IsInRequest.Value = true;
 
+    /// <summary>Gives the calls of the calling async method no spans, because the library repeats them while the application is idle.</summary>
+    public static void SuppressSpans() => IsUntraced.Value = true;
+
     /// <summary>Starts the span of an embedded call, below the caller's current one; null if it is not sampled.</summary>
     public Activity? StartCall(CommandKind operation, long startedAt) =>
-        RequestsPerTrace == 1 || Activity.Current is not null ? Start(Names[(int)operation], ActivityKind.Client, startedAt, default) : null;
+        IsTracing && !AreSpansSuppressed && (RequestsPerTrace == 1 || Activity.Current is not null)
+            ? Start(Names[(int)operation], ActivityKind.Client, startedAt, default)
+            : null;
 
     /// <summary>
     /// Starts the span of a client's request that began at a timestamp of <see cref="Stopwatch"/>; null if it is not sampled. It is below

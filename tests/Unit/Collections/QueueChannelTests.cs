@@ -164,7 +164,8 @@ public sealed class QueueChannelTests : IAsyncLifetime
         using var stop = new TimeLimit(Patience);
         await queue.ProcessAsync(
             (_, _) => Interlocked.Increment(ref handled) == Count ? stop.CancelAsync() : Task.CompletedTask, workers, stop.Token);
-        Assert.Equal(1, _sent.Count(kind => kind is CommandKind.QueuePeek or CommandKind.QueuePoll));
+        // The workers read the pause and the queue before their first take.
+        Assert.Equal(2, _sent.Count(kind => kind is CommandKind.QueuePeek or CommandKind.QueuePoll));
         Assert.InRange(_sent.Count, Count / workers, (Count * entriesPerMessage) + workers);
     }
 

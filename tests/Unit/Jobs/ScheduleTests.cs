@@ -59,6 +59,26 @@ public sealed class ScheduleTests
     }
 
     [ApiFact]
+    public async Task A_paused_schedule_warns_of_nothing_and_makes_up_its_runs_with_one()
+    {
+        await using var hosts = await CreateAsync();
+        var queue = hosts.Cluster.Api().Tenant.Queue("schedule:job");
+        await StartAsync(hosts, "0 * * * *");
+        await AwaitPlannedAsync(hosts, "01T12:");
+        await queue.PauseAsync();
+        foreach (var time in new[] { "01T13:00", "01T14:00", "01T15:00" })
+        {
+            await AdvanceToAsync(hosts, time);
+            await AwaitPlannedAsync(hosts, time);
+        }
+
+        Assert.Equal((0, false), (_runs.Reader.Count, hosts.HasWarnings));
+        await queue.ResumeAsync();
+        await AssertRunAsync(hosts, "01T13:00");
+        await AssertPlannedAsync(hosts, "01T15:00");
+    }
+
+    [ApiFact]
     public async Task One_run_waits_behind_a_long_one()
     {
         await using var hosts = await CreateAsync();

@@ -139,6 +139,7 @@ public sealed class RemovalTests
         await dead.EnqueueAsync("dead");
         await tenant.Queue("queue").EnqueueAsync("reminder", new() { Id = "own" });
         Add("POST", "/queues/queue/cancel?id=own");
+        Add("POST", "/queues/queue/resume");
         Add("DELETE", "/keys/a");
         Add("DELETE", "/keys/b", ("If-Match", $"\"{revision}\""));
         Add("DELETE", "/keys/c", ("If-Match", "*"));

@@ -11,10 +11,16 @@ internal sealed record QueueList(
     IReadOnlyList<ListedQueue> Queues, [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Next = null);
 
 /// <summary>A <see cref="QueueDescription"/> in JSON.</summary>
-internal sealed record ListedQueue(string Name, long Ready, long NotDue, long Dead, long OldestWaitMs)
+internal sealed record ListedQueue(
+    string Name,
+    long Ready,
+    long NotDue,
+    long Dead,
+    long OldestWaitMs,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool IsPaused = false)
 {
     public static ListedQueue Of(QueueDescription queue) =>
-        new(queue.Name, queue.Ready, queue.NotDue, queue.Dead, (long)queue.OldestWait.TotalMilliseconds);
+        new(queue.Name, queue.Ready, queue.NotDue, queue.Dead, (long)queue.OldestWait.TotalMilliseconds, queue.IsPaused);
 }
 
 /// <summary>A page of the messages of a queue.</summary>
@@ -59,3 +65,15 @@ internal sealed record ListedMessage(
 /// <summary>The result of a retry.</summary>
 /// <param name="Retried">Number of dead letters that are back in the queue.</param>
 internal sealed record RetryResponse(long Retried);
+
+/// <summary>The result of a retry in many tenants.</summary>
+/// <param name="Retried">Number of dead letters that are back in their queues.</param>
+/// <param name="Failures">The tenants that may still have their dead letters.</param>
+/// <param name="Next">The parameter <c>after</c> for the remaining tenants; null if there are none.</param>
+internal sealed record TenantsRetryResponse(
+    long Retried,
+    IReadOnlyList<FailedRetry> Failures,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Next = null);
+
+/// <summary>A tenant in which a retry has failed, with the reason.</summary>
+internal sealed record FailedRetry(string Tenant, string Error);

@@ -116,7 +116,8 @@ internal sealed class QueueSurvey(TenantParts tenants, TimeProvider clock)
         var found = pages.SelectMany(p => p.Queues, (p, queue) => new SurveyedQueue(p.Tenant, ListedQueue.Of(queue))).ToList();
         _current = _current with
         {
-            Queues = [.. _current.Queues.Concat(found).OrderByDescending(q => (q.Queue.Dead, q.Queue.OldestWaitMs)).Take(MaxQueues)],
+            Queues = [.. _current.Queues.Concat(found)
+                .OrderByDescending(q => (q.Queue.Dead, q.Queue.IsPaused, q.Queue.OldestWaitMs)).Take(MaxQueues)],
             QueueCount = _current.QueueCount + found.Count,
             Dead = _current.Dead + found.Sum(q => q.Queue.Dead),
             SearchedTenants = _current.SearchedTenants + pages.Count(p => p is { Next: null, Problem: null }),

@@ -1,4 +1,4 @@
-/* Work queues of the chosen tenant, and the dead letters of one of them. */
+/* Work queues of the chosen tenant, their pauses, and the dead letters of one of them. */
 
 const [maxQueues, lettersPerPage] = [200, 10]
 
@@ -32,6 +32,7 @@ function openQueues({ tenant = '', queue }) {
   letters = null
   $('letters').hidden = true
   $('all-queues').hidden = tenant !== ''
+  $('pause-queue').hidden = !tenant || !canWrite()
   $('its-keys').hidden = !tenant
   $('its-keys').href = addressOf('data', { tenant })
   sayOfQueues('')
@@ -76,13 +77,61 @@ async function readQueues(signal) {
 
 const lettersLink = (tenant, { name, dead }) => linkTo('queues', { tenant, queue: name }, plural(dead, 'dead letter'), 'danger')
 
-const describeQueue = (tenant, queue) => [quote(queue.name), queue.dead ? lettersLink(tenant, queue) : '0',
+const describeQueue = (tenant, queue) => [
+  queue.isPaused ? make('span', {}, quote(queue.name), ' ', make('strong', {}, 'paused')) : quote(queue.name),
+  queue.dead ? lettersLink(tenant, queue) : '0',
   number.format(queue.ready), queue.ready ? period(queue.oldestWaitMs) : '', number.format(queue.notDue)]
 
 function showQueues(note) {
   $('queues-more').textContent = note
   $('queue-list').hidden = queues.length === 0
-  fill($('queue-list').querySelector('table'), queueColumns, queues.slice(0, maxQueues).map(queue => describeQueue(queueTenant, queue)))
+  fill($('queue-list').querySelector('table'), [...queueColumns, ...(canWrite() ? ['Workers'] : [])],
+    queues.slice(0, maxQueues).map(queue => [...describeQueue(queueTenant, queue), ...(canWrite() ? [pauseButton(queue)] : [])]))
+}
+
+/* `show` keeps an element that equals its replacement, with its handler. So the label names the queue. */
+function pauseButton({ name, isPaused }) {
+  const text = isPaused ? 'Resume' : 'Pause'
+  const button = action(text, '', () => setPaused(name, !isPaused))
+  button.setAttribute('aria-label', `${text} ${name}`)
+  return button
+}
+
+async function setPaused(name, isPaused) {
+  if (isPaused && !confirm(`Pause ${name}? Its workers take no messages until it is resumed.`))
+    return
+  const tenant = queueTenant
+  let said = [`${isPaused ? 'Paused' : 'Resumed'} ${name}.`]
+  try {
+    await send(`${queuePath(name)}/${isPaused ? 'pause' : 'resume'}`, { method: 'POST' })
+  } catch (error) {
+    said = [error.message, true]
+  }
+  if (tenant !== queueTenant || view !== 'queues')
+    return
+  followQueues()
+  sayOfQueues(...said)
+}
+
+async function retryEverywhere(name) {
+  if (!confirm(`Retry the dead letters of ${name} in all tenants?`))
+    return
+  let retried = 0
+  const problems = []
+  sayOfQueues('Retrying')
+  try {
+    for (let after = ''; after !== undefined;) {
+      const path = `v1/dead-letters/retry?queue=${encodeURIComponent(name)}&after=${after}`
+      const page = await (await send(path, { method: 'POST', time: 2 * requestTime })).json()
+      retried += page.retried
+      problems.push(...page.failures.map(({ tenant, error }) => `Tenant ${tenant}: ${error}`))
+      after = page.next
+    }
+  } catch (error) {
+    problems.unshift(error.message)
+  }
+  const others = problems.length > 1 ? [`${plural(problems.length - 1, 'other tenant')} failed too.`] : []
+  sayOfQueues([`Put ${plural(retried, 'dead letter')} back.`, ...problems.slice(0, 1), ...others].join(' '), problems.length > 0)
 }
 
 /* Shows a page of dead letters. It stays until the user acts, so that no other message moves under the pointer. */
@@ -160,5 +209,9 @@ async function download(name, id) {
   }
 }
 
+$('pause-queue').onsubmit = event => {
+  event.preventDefault()
+  setPaused(event.target.elements.queue.value.trim(), true)
+}
 $('queue-filter').onsubmit = event => event.preventDefault()
 queueFilter.tenant.onchange = () => navigate('queues', { tenant: queueFilter.tenant.value.trim() })

@@ -36,4 +36,6 @@ function showSurvey() {
     queueCount > queues.length ? ` The list has the first ${queues.length} of ${plural(queueCount, 'queue')}.` : '')
   fill($('all-queues').querySelector('table'), ['Tenant', ...queueColumns],
     queues.map(({ tenant, queue }) => [linkTo('queues', { tenant }, tenant), ...describeQueue(tenant, queue)]), 25)
+  const names = [...new Set(queues.filter(q => q.queue.dead).map(q => q.queue.name))].slice(0, overviewRows).sort()
+  show($('retry-everywhere'), ...names.map(name => action(`Retry ${name} in all tenants`, '', () => retryEverywhere(name))))
 }

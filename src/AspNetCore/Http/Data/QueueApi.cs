@@ -11,13 +11,16 @@ namespace RaftKv.AspNetCore.Http;
 
 /// <summary>
 /// Work queues for operators: GET /v1/tenants/NAME/queues (list), and below /v1/tenants/NAME/queues/QUEUE: GET (peek), GET /value,
-/// POST /retry, POST /discard and POST /cancel.
+/// POST /retry, POST /discard, POST /cancel, POST /pause and POST /resume. For all tenants: POST /v1/dead-letters/retry.
 /// Errors: 404 for a message that is not there, 409 if a key of the queue has another kind, 503 below feature level 3.
 /// </summary>
 internal static class QueueApi
 {
     /// <summary>Bytes of each value in a page.</summary>
     private const int ShownBytes = 1_024;
+
+    /// <summary>Time after which a retry in all tenants begins no further tenant.</summary>
+    private static readonly TimeSpan PageTime = TimeSpan.FromSeconds(5);
 
     private static readonly RouteParameter Dead = new("dead", typeof(bool), "True for the dead letters."),
         Id = new("id", typeof(string), "Id of the message.") { IsRequired = true },
@@ -89,7 +92,40 @@ internal static class QueueApi
         {
             Parameters = [new(Id.Name, typeof(string), "The 'enqueueId' of the message, which the application has chosen.") { IsRequired = true }],
         });
+        routes.MapPost("/v1/tenants/{name}/queues/{queue}/pause", (HttpContext context, string name) => ChangeAsync(context, name, isPause: true))
+            .WithMetadata(new RouteDescription(AuditTrail.PauseQueue, "Keeps workers from taking messages."));
+        routes.MapPost("/v1/tenants/{name}/queues/{queue}/resume", (HttpContext context, string name) => ChangeAsync(context, name, isPause: false))
+            .WithMetadata(new RouteDescription(AuditTrail.ResumeQueue, "Ends the pause of a queue."));
+
+        Task ChangeAsync(HttpContext context, string name, bool isPause) => ApiResponse.WriteAsync(context, async () =>
+        {
+            var queue = Open(context, tenants.Open(context, name), new ByteQuery(context));
+            RequestNotes.SetWriteRole(context, WriteRole.Attempt);
+            await (isPause ? queue.PauseAsync(context.RequestAborted) : queue.ResumeAsync(context.RequestAborted));
+            return ApiResponse.NoContent;
+        });
     }
+
+    /// <summary>Maps the route that only administrators may use.</summary>
+    public static void MapForAllTenants(IEndpointRouteBuilder routes, TenantDirectory tenants) =>
+        routes.MapPost("/v1/dead-letters/retry", (HttpContext context) => RetryInAllTenantsAsync(context, tenants))
+            .WithMetadata(new RouteDescription(
+                AuditTrail.RetryDeadLettersOfTenants, "Puts the dead letters of a queue back in all tenants.", typeof(TenantsRetryResponse))
+            {
+                Parameters = [new("queue", typeof(string), "Name of the queue in each tenant.") { IsRequired = true }, After],
+            });
+
+    private static Task RetryInAllTenantsAsync(HttpContext context, TenantDirectory tenants) => ApiResponse.WriteAsync(context, async () =>
+    {
+        var query = new ByteQuery(context);
+        var queue = query.BytesOf("queue") is { Length: > 0 } name && Utf8.IsValid(name) ? Encoding.UTF8.GetString(name)
+            : throw new ArgumentException("The parameter 'queue' must be the name of a queue, in UTF-8.");
+        var after = Encoding.UTF8.GetString(query.BytesOf(After.Name) ?? []);
+        var (result, next) = await ApiResponse.LimitTimeAsync(
+            late => tenants.RetryDeadLettersAsync(queue, after, PageTime, late), "some dead letters are left", context.RequestAborted);
+        return ApiResponse.Ok(
+            new TenantsRetryResponse(result.Count, [.. result.Failures.Select(static f => new FailedRetry(f.Key, f.Value.Message))], next));
+    });
 
     private static TenantQueue<string> Open(HttpContext context, Tenant tenant, ByteQuery query)
     {

@@ -60,6 +60,7 @@ namespace RaftKv.AspNetCore.Http;
 [JsonSerializable(typeof(QueueList))]
 [JsonSerializable(typeof(MessageList))]
 [JsonSerializable(typeof(RetryResponse))]
+[JsonSerializable(typeof(TenantsRetryResponse))]
 [JsonSerializable(typeof(Problem))]
 [JsonSerializable(typeof(LiveStatus))]
 [JsonSerializable(typeof(TenantPage))]

@@ -65,13 +65,14 @@ internal sealed class SchedulePlanner(Singleton singleton, CronSchedule cron, Te
     /// <summary>Plans until the token fires, through any outage.</summary>
     public async Task RunAsync(Leadership leadership, CancellationToken stop)
     {
+        RequestMetrics.SuppressSpans();
         while (!stop.IsCancellationRequested)
         {
             try
             {
                 var (planned, setBackFrom, isSkipped) = await singleton.Tenant
                     .TransactAsync(PlanAsync, new RequestOptions { Lock = leadership.Lock }, stop).ConfigureAwait(false);
-                if (isSkipped)
+                if (isSkipped && !await queue.Stored.Pause.BlocksTakesAsync(stop).ConfigureAwait(false))
                     singleton.LogSkipped(planned);
                 if (setBackFrom is { } former)
                     singleton.LogSetBack(former, Now);

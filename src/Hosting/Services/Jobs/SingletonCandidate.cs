@@ -77,6 +77,7 @@ internal sealed class SingletonCandidate(Singleton singleton, string instance, F
     /// <summary>Waits for the leadership, through any outage. Returns null at a stop.</summary>
     private async Task<Leadership?> CampaignAsync(HeldLock? former, CancellationToken stop)
     {
+        RequestMetrics.SuppressSpans();
         while (!stop.IsCancellationRequested)
         {
             try

@@ -5,7 +5,7 @@ using RaftKv.Server.Cli.Tables;
 
 namespace RaftKv.Server.Cli;
 
-/// <summary>Commands that show work queues, cancel messages, and retry or delete dead letters.</summary>
+/// <summary>Commands that show and pause work queues, cancel messages, and retry or delete dead letters.</summary>
 internal static class QueueCommand
 {
     private const int DefaultLimit = 20;
@@ -14,20 +14,24 @@ internal static class QueueCommand
     private const int ShownCharacters = 300;
 
     public static Command Create() => new("queue", """
-        Shows work queues with their messages, and retries dead letters.
+        Shows and pauses work queues, and retries dead letters.
 
         Examples:
           raftkv queue list
           raftkv queue peek orders --dead
           raftkv queue peek orders --id ID --dead
           raftkv queue retry orders
+          raftkv queue retry orders --all-tenants
           raftkv queue discard orders --id ID
           raftkv queue cancel reminders --id booking-17
+          raftkv queue pause schedule:nightly
         """)
     {
         CreateList(), CreatePeek(), CreateRetry(),
         CreateRemoval("discard", "a dead letter", "Id of the dead letter"),
         CreateRemoval("cancel", "a message that waits for its first attempt", "Id under which the application has enqueued the message"),
+        CreateChange("pause", "Keeps all workers from taking the messages of a queue. The queue of a schedule is schedule:NAME."),
+        CreateChange("resume", "Ends the pause of a queue or schedule."),
     };
 
     private static Command CreateList()
@@ -35,8 +39,8 @@ internal static class QueueCommand
         var (tenant, endpoint) = (LockCommand.Tenant(), NodeClient.EndpointOption());
         var json = new Option<bool>("--json") { Description = "Prints a line of JSON for each queue" };
         var command = new Command("list", """
-            Lists the queues that have messages or dead letters. Messages that are not due are delayed or in work.
-            The wait is that of the oldest ready message.
+            Lists the queues that have messages, dead letters or a pause. Messages that are not due are delayed or in work.
+            The wait is that of the oldest ready message. The last column appears if a queue is paused.
             """)
         {
             tenant, json, endpoint,
@@ -44,7 +48,7 @@ internal static class QueueCommand
         command.SetAction(async (parsed, cancellation) =>
         {
             var (at, path) = (parsed.GetValue(endpoint)!, LockCommand.PathOf(parsed.GetValue(tenant)!, "queues"));
-            var (table, after) = (new TextTable("queue", "ready", "not due", "dead", "wait (s)"), (string?)null);
+            var (queues, after) = (new List<ListedQueue>(), (string?)null);
             do
             {
                 var page = await ReadPageAsync<QueueList>(at, $"{path}?limit={KeyApi.MaxLimit}", after, cancellation);
@@ -53,18 +57,36 @@ internal static class QueueCommand
                     if (parsed.GetValue(json))
                         Console.Out.WriteLine(ClusterJson.ToText(queue));
                     else
-                        table.Add(queue.Name, Cell.Number(queue.Ready), Cell.Number(queue.NotDue),
-                            Cell.Number(queue.Dead) with { Tone = queue.Dead > 0 ? Tone.Bad : Tone.Usual }, Cell.Number(queue.OldestWaitMs / 1000));
+                        queues.Add(queue);
                 }
 
                 after = Advance(at, after, page.Next);
             }
             while (after is not null);
             if (!parsed.GetValue(json))
-                Terminal.Create().WriteTable(table);
+                Terminal.Create().WriteTable(TableOf(queues));
             return ExitCode.Ok;
         });
         return command;
+    }
+
+    private static TextTable TableOf(List<ListedQueue> queues)
+    {
+        string[] headers = ["queue", "ready", "not due", "dead", "wait (s)", "paused"];
+        var columns = queues.Exists(static queue => queue.IsPaused) ? headers.Length : headers.Length - 1;
+        var table = new TextTable(headers[..columns]);
+        foreach (var queue in queues)
+        {
+            Cell[] row =
+            [
+                queue.Name, Cell.Number(queue.Ready), Cell.Number(queue.NotDue),
+                Cell.Number(queue.Dead) with { Tone = queue.Dead > 0 ? Tone.Bad : Tone.Usual }, Cell.Number(queue.OldestWaitMs / 1000),
+                queue.IsPaused ? "yes" : "no",
+            ];
+            table.Add(row[..columns]);
+        }
+
+        return table;
     }
 
     private static Command CreatePeek()
@@ -122,10 +144,50 @@ internal static class QueueCommand
     {
         var (queue, id) = (Queue(), Id("Id of one dead letter; the exit code is 1 if there is none [default: all]"));
         var (tenant, endpoint, json) = (LockCommand.Tenant(), NodeClient.EndpointOption(), NodeClient.JsonOption());
-        var command = new Command("retry", "Puts dead letters back into their queue, with new attempts.") { queue, id, tenant, json, endpoint };
-        command.SetAction((parsed, cancellation) => NodeClient.PrintAsync<RetryResponse>(
-            parsed, endpoint, json, HttpMethod.Post, $"{PathOf(parsed, tenant, queue)}/retry{QueryOf(parsed, id)}", null,
-            answer => Console.Out.WriteLine($"put {Terminal.Count(answer.Retried, "dead letter")} back into the queue"), cancellation));
+        var all = new Option<bool>("--all-tenants") { Description = "Retries this queue in every tenant; the exit code is 1 if one of them fails" };
+        var command = new Command("retry", "Puts dead letters back into their queue, with new attempts.") { queue, id, tenant, all, json, endpoint };
+        command.SetAction((parsed, cancellation) =>
+        {
+            if (!parsed.GetValue(all))
+                return NodeClient.PrintAsync<RetryResponse>(
+                    parsed, endpoint, json, HttpMethod.Post, $"{PathOf(parsed, tenant, queue)}/retry{QueryOf(parsed, id)}", null,
+                    answer => Console.Out.WriteLine($"put {Terminal.Count(answer.Retried, "dead letter")} back into the queue"), cancellation);
+            return parsed.GetValue(id) is not null || parsed.GetResult(tenant) is { Implicit: false }
+                ? throw CommandLineException.Usage("--all-tenants excludes --tenant and --id")
+                : RetryInAllTenantsAsync(parsed.GetValue(endpoint)!, NameOf(parsed, queue), parsed.GetValue(json), cancellation);
+        });
+        return command;
+    }
+
+    private static async Task<int> RetryInAllTenantsAsync(string endpoint, string queue, bool isJson, CancellationToken cancellation)
+    {
+        var (retried, failures, after) = (0L, new List<FailedRetry>(), (string?)null);
+        do
+        {
+            var path = $"/v1/dead-letters/retry?queue={Uri.EscapeDataString(queue)}&after={Uri.EscapeDataString(after ?? "")}";
+            var page = NodeClient.Read<TenantsRetryResponse>(
+                endpoint, await NodeClient.SendAsync(endpoint, HttpMethod.Post, path, null, cancellation));
+            foreach (var failure in page.Failures)
+                await Console.Error.WriteLineAsync(PrintableText.Of($"raftkv: tenant {failure.Tenant}: {failure.Error}"));
+            failures.AddRange(page.Failures);
+            (retried, after) = (retried + page.Retried, Advance(endpoint, after, page.Next));
+        }
+        while (after is not null);
+        Console.Out.WriteLine(isJson
+            ? ClusterJson.ToText(new TenantsRetryResponse(retried, failures))
+            : $"put {Terminal.Count(retried, "dead letter")} back");
+        return failures.Count == 0 ? ExitCode.Ok : ExitCode.Failed;
+    }
+
+    private static Command CreateChange(string name, string description)
+    {
+        var (queue, tenant, endpoint) = (Queue(), LockCommand.Tenant(), NodeClient.EndpointOption());
+        var command = new Command(name, description) { queue, tenant, endpoint };
+        command.SetAction(async (parsed, cancellation) =>
+        {
+            await NodeClient.SendAsync(parsed.GetValue(endpoint)!, HttpMethod.Post, $"{PathOf(parsed, tenant, queue)}/{name}", null, cancellation);
+            return ExitCode.Ok;
+        });
         return command;
     }
 
@@ -200,7 +262,12 @@ internal static class QueueCommand
     };
 
     /// <summary>A path cannot contain the names . and .., but the same names in braces.</summary>
-    private static string PathOf(ParseResult parsed, Option<string> tenant, Argument<string> queue) => parsed.GetValue(queue)! is [_, ..] name
-        ? $"{LockCommand.PathOf(parsed.GetValue(tenant)!, "queues")}/{Uri.EscapeDataString(name is "." or ".." ? $"{{{name}}}" : name)}"
-        : throw CommandLineException.Usage("QUEUE is empty");
+    private static string PathOf(ParseResult parsed, Option<string> tenant, Argument<string> queue)
+    {
+        var name = NameOf(parsed, queue);
+        return $"{LockCommand.PathOf(parsed.GetValue(tenant)!, "queues")}/{Uri.EscapeDataString(name is "." or ".." ? $"{{{name}}}" : name)}";
+    }
+
+    private static string NameOf(ParseResult parsed, Argument<string> queue) =>
+        parsed.GetValue(queue) is [_, ..] name ? name : throw CommandLineException.Usage("QUEUE is empty");
 }

@@ -55,8 +55,16 @@ public sealed class QueueExportTests : IDisposable
         Assert.Equal(["hash B", "queue a", "queue b"], await ExportAsync());
     }
 
-    private (byte[], byte[]) Logged(ulong sequence, ReadOnlySpan<byte> value) =>
-        (QueueNames.Of(new byte[9], QueueNames.Log, sequence).ToArray(), new LoggedMessage { Value = value }.Encode(_scratch).ToArray());
+    [Fact]
+    public async Task The_trace_context_of_a_message_is_not_exported_as_its_id()
+    {
+        byte[] traced = [0xFF, .. "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"u8];
+        Add("{q}:due"u8, ValueKind.Queue, Logged(0, "a"u8, traced), Logged(1, "b"u8, "own"u8));
+        Assert.Equal([0, 1], (await ExportLinesAsync()).Select(line => line.EnumerateObject().Count(field => field.Name is "id" or "idBase64")));
+    }
+
+    private (byte[], byte[]) Logged(ulong sequence, ReadOnlySpan<byte> value, ReadOnlySpan<byte> id = default) =>
+        (QueueNames.Of(new byte[9], QueueNames.Log, sequence).ToArray(), new LoggedMessage { Value = value, Id = id }.Encode(_scratch).ToArray());
 
     private void AddParcel(ReadOnlySpan<byte> queue, ulong sequence, ReadOnlySpan<byte> value)
     {
@@ -75,7 +83,10 @@ public sealed class QueueExportTests : IDisposable
         TransferredRecords.Write(_records, key, new(1, QueueClock.ExpiryOf(default).Time, kind), _scratch.Span);
     }
 
-    private async Task<IEnumerable<string>> ExportAsync()
+    private async Task<IEnumerable<string>> ExportAsync() =>
+        (await ExportLinesAsync()).Select(line => $"{line.GetProperty("kind")} {line.GetProperty("value")}");
+
+    private async Task<IEnumerable<JsonElement>> ExportLinesAsync()
     {
         using var output = new MemoryStream();
         using var lines = new LineWriter();
@@ -83,7 +94,6 @@ public sealed class QueueExportTests : IDisposable
         partition.Add(_records.Memory);
         await partition.CompleteAsync(() => default);
         await lines.SendAsync(output, default);
-        return Encoding.UTF8.GetString(output.ToArray()).Split('\n')[..^1].Select(line => JsonElement.Parse(line))
-            .Select(line => $"{line.GetProperty("kind")} {line.GetProperty("value")}");
+        return Encoding.UTF8.GetString(output.ToArray()).Split('\n')[..^1].Select(line => JsonElement.Parse(line));
     }
 }

@@ -58,7 +58,7 @@ public sealed class RoleTests
         [RouteAccess.WriteTenant] =
         [
             "acquireLock", "createLease", "deleteKey", "guardKeys", "keepLease", "putKey", "releaseLock", "renewLock", "revokeLease", "transact",
-            "unguardKeys", "discardDeadLetter", "cancelMessage", "retryDeadLetters", "deleteRange",
+            "unguardKeys", "discardDeadLetter", "cancelMessage", "retryDeadLetters", "deleteRange", "pauseQueue", "resumeQueue",
         ],
         [RouteAccess.Administrator] =
         [
@@ -67,6 +67,7 @@ public sealed class RoleTests
             "listAudit", "listFailovers", "listGroups", "listMoves", "listNodes", "listPartitions", "listTenants", "listTokens", "listTransactions",
             "movePartition", "removeGroup", "removeNode", "removeToken", "restore", "revokeTokens", "rotateDataKey", "setReplicationFactor",
             "skipEntry", "undrainNode", "upgradeCluster", "findTenants", "surveyQueues", "getTenantOrigins", "importKeys",
+            "retryDeadLettersOfTenants",
         ],
     };
 

@@ -217,6 +217,33 @@ public sealed class ConsoleKeysTests(Browser browser) : IClassFixture<Browser>
         Assert.Empty(browser.Errors);
     }
 
+    [BrowserFact]
+    public async Task Buttons_retry_in_all_tenants_and_pause_a_schedule_without_messages()
+    {
+        await using var node = await HttpNode.StartAsync();
+        node.Executor.FeatureLevel = FeatureLevel.Current;
+        foreach (var tenant in new[] { "default", "orders" })
+            await node.Tenants.Open(tenant).Queue("a/b").DeadLetters.EnqueueAsync("d");
+        var page = await browser.OpenAsync(node.Address);
+        page.Dialog += (_, dialog) => dialog.AcceptAsync();
+        await page.EvaluateAsync("location.hash = '#/queues'");
+        await ClickAsync("Retry a/b in all tenants");
+        await Expect(page.Locator("#queue-message")).ToHaveTextAsync("Put 2 dead letters back.");
+
+        await page.EvaluateAsync("location.hash = '#/queues?tenant=orders'");
+        await page.GetByLabel("Queue or schedule").FillAsync("schedule:nightly");
+        await ClickAsync("Pause");
+        await Expect(page.Locator("#queue-list")).ToContainTextAsync("schedule:nightly paused");
+        await ClickAsync("Pause a/b");
+        await Expect(page.Locator("#queue-list")).ToContainTextAsync("a/b paused");
+        await ClickAsync("Resume schedule:nightly");
+        await Expect(page.Locator("#queue-list")).Not.ToContainTextAsync("schedule:nightly");
+        Assert.Equal([("a/b", true)], await node.Tenants.Open("orders").ListQueuesAsync().Select(q => (q.Name, q.IsPaused)).ToListAsync());
+        Assert.Empty(browser.Errors);
+
+        Task ClickAsync(string name) => page.GetByRole(AriaRole.Button, new() { Name = name, Exact = true }).ClickAsync();
+    }
+
     private static async Task<HttpNode> StartAsync()
     {
         var node = await HttpNode.StartAsync();

@@ -118,6 +118,7 @@ public sealed class OpenApiDocumentTests : IAsyncLifetime
             ("GET", "/v1/tenants/{name}/queues", "/v1/tenants/default/queues", null),
             ("GET", "/v1/tenants/{name}/queues/{queue}", "/v1/tenants/default/queues/mail?dead=true", null),
             ("POST", "/v1/tenants/{name}/queues/{queue}/retry", "/v1/tenants/default/queues/mail/retry", null),
+            ("POST", "/v1/dead-letters/retry", "/v1/dead-letters/retry?queue=mail", null),
             ("POST", "/v1/tenants/{name}/locks/{lock}", "/v1/tenants/orders/locks/a", """{"owner":"me"}"""),
             ("POST", "/v1/tenants/{name}/locks/{lock}", "/v1/tenants/orders/locks/a", """{"owner":"you"}"""),
             ("PUT", "/v1/tenants/{name}/locks/{lock}", "/v1/tenants/orders/locks/a", """{"owner":"me"}"""),

@@ -49,6 +49,52 @@ public sealed class QueueApiTests : IAsyncLifetime
         Assert.All(pages, page => Assert.InRange(page.Queues.Count, 0, limit));
     }
 
+    [SkippableTheory]
+    [InlineData(1)]
+    [InlineData(1_000)]
+    public async Task Pages_have_each_paused_queue_once_even_if_it_is_empty(int limit)
+    {
+        foreach (var name in new[] { "full", "running", "ü{7}", "eu{7}" })
+            await Orders.Queue(name).EnqueueAsync("m");
+        await Orders.Queue("dead").DeadLetters.EnqueueAsync("d");
+        await Task.WhenAll("full dead empty1 empty2 eu{7}".Split(' ').Select(name => Orders.Queue(name).PauseAsync()));
+        await Orders.PutAsync("~paused/no tag", "1");
+        Assert.Equal(
+            [("dead", true), ("full", true), ("running", false), ("empty1", true), ("empty2", true), ("ü{7}", false), ("eu{7}", true)],
+            (await ListAsync(limit)).SelectMany(page => page.Queues).Select(q => (q.Name, q.IsPaused)));
+    }
+
+    [SkippableFact]
+    public async Task A_pause_is_refused_while_workers_of_the_last_release_could_ignore_it()
+    {
+        await using var old = await HttpNode.StartAsync();
+        old.Executor.FeatureLevel = 5;
+        using var answer = await old.SendAsync("POST", $"{Queues}/q/pause");
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, answer.StatusCode);
+        Assert.Contains("need feature level 6", await answer.Content.ReadAsStringAsync(), StringComparison.Ordinal);
+        Assert.False(await old.Tenants.Open("orders").Queue("q").IsPausedAsync());
+    }
+
+    [SkippableFact]
+    public async Task The_commands_pause_resume_and_retry_in_all_tenants()
+    {
+        await Orders.Queue("a/b").DeadLetters.EnqueueAsync("d");
+        var at = $"--endpoint 127.0.0.1:{_node.Port}";
+        Assert.Equal(ExitCode.Ok, await RunAsync("pause a/b --tenant orders"));
+        Assert.Equal(ExitCode.Usage, await RunAsync("retry a/b --all-tenants --tenant orders"));
+        Assert.Equal(ExitCode.Usage, await RunAsync("retry a/b --all-tenants --id 1"));
+        var (exit, text) = await BuiltProgram.RunAsync($"$0 queue retry a/b --all-tenants {at} && $0 queue list --tenant orders {at}");
+        Assert.Equal(ExitCode.Ok, exit);
+        Assert.Matches("^put 1 dead letter back\nqueue\t.*\tpaused\na/b\t1\t0\t0\t\\d+\tyes\n$", text);
+
+        Assert.Equal(ExitCode.Ok, await RunAsync("resume a/b --tenant orders"));
+        Assert.False(await Orders.Queue("a/b").IsPausedAsync());
+        await Orders.PutAsync("{broken}:dead:due", "no queue");
+        Assert.Equal(ExitCode.Failed, await RunAsync("retry broken --all-tenants"));
+
+        Task<int> RunAsync(string words) => CommandLineRoot.RunAsync($"queue {words} {at}".Split(' '), TextWriter.Null);
+    }
+
     [SkippableFact]
     public async Task The_wait_grows_in_a_group_without_writes()
     {

@@ -1,0 +1,71 @@
+using RaftKv.Engine;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Collections;
+using RaftKv.Testing;
+using RaftKv.Tests.Harness;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Collections;
+
+/// <summary>The ceiling of the delay between attempts, and the retry of dead letters in all tenants.</summary>
+[Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
+public sealed class QueueRetryTests
+{
+    [Fact]
+    public async Task The_delay_doubles_up_to_its_ceiling()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        var queue = cluster.Tenant.Queue("q", new QueueOptions { MaxAttempts = 6, MaxRetryDelay = TimeSpan.FromSeconds(5) });
+        await queue.EnqueueAsync("m");
+        var attempts = new List<long>();
+        using var stop = new CancellationTokenSource();
+        var workers = queue.ProcessAsync(
+            (_, _) =>
+            {
+                attempts.Add(Ambient.Time.GetTimestamp());
+                throw new TimeoutException();
+            },
+            1,
+            stop.Token);
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(40), default);
+        await stop.CancelAsync();
+        await workers;
+        Assert.Equal([1, 2, 4, 5, 5], attempts.Zip(attempts.Skip(1), (a, b) => Math.Round(Ambient.Time.GetElapsedTime(a, b).TotalSeconds)));
+        Assert.Equal(TimeSpan.FromHours(1), new QueueOptions().DelayAfter(int.MaxValue));
+        Assert.Throws<ArgumentOutOfRangeException>(() => new QueueOptions { MaxRetryDelay = TimeSpan.FromTicks(-1) });
+    }
+
+    [ApiFact]
+    public async Task A_tenant_that_refuses_the_retry_is_named_and_does_not_stop_the_others()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        var tenants = cluster.Api().Tenants;
+        await (await tenants.CreateAsync("broken")).PutAsync("{q}:dead:due", "no queue");
+        Tenant[] served = [await tenants.CreateAsync("a"), tenants.Open("default"), await tenants.CreateAsync("z")];
+        foreach (var tenant in served)
+        {
+            await tenant.Queue("q").DeadLetters.EnqueueAsync("m");
+            await tenant.Queue("other").DeadLetters.EnqueueAsync("m");
+        }
+
+        var result = await tenants.RetryDeadLettersAsync("q");
+        Assert.Equal((3, "broken"), (result.Count, Assert.Single(result.Failures).Key));
+        Assert.IsType<WrongValueException>(result.Failures["broken"]);
+        foreach (var tenant in served)
+            Assert.Equal(["other 0 1", "q 1 0"], await tenant.ListQueuesAsync().Select(q => $"{q.Name} {q.Ready} {q.Dead}").ToListAsync());
+    }
+
+    [Fact]
+    public async Task A_retry_that_has_used_its_time_continues_behind_its_last_tenant()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        var tenants = cluster.Nodes[0].Node.Tenants;
+        for (var i = 0; i < 20; i++)
+            await (await tenants.CreateAsync($"t{i:00}")).Queue("q").DeadLetters.EnqueueAsync("m");
+        var (first, next) = await tenants.RetryDeadLettersAsync("q", "", TimeSpan.Zero, default);
+        await tenants.Open("t00").Queue("q").DeadLetters.EnqueueAsync("failed again");
+        var (second, end) = await tenants.RetryDeadLettersAsync("q", next!, TimeSpan.Zero, default);
+        Assert.Equal((15, 5, null), (first.Count, second.Count, end));
+    }
+}
