@@ -1,6 +1,6 @@
 using System.Globalization;
+using RaftKv.AspNetCore;
 using RaftKv.Hosting;
-using RaftKv.Samples.Counter;
 
 // A service with three instances that share a counter and a table. Each instance contains a RaftKv node; no other software is needed.
 //   counter --instance 1|2|3 [--data DIRECTORY]
@@ -20,8 +20,7 @@ builder.Services.AddRaftKv(options =>
     options.Members = [new("n1", "127.0.0.1:7101"), new("n2", "127.0.0.1:7102"), new("n3", "127.0.0.1:7103")];
     options.StoreMemoryBytes = 128 << 20;
 });
-builder.Services.AddExceptionHandler<FailureResponses>();
-builder.Services.AddProblemDetails();
+builder.Services.AddRaftKvProblemDetails();
 
 var app = builder.Build();
 app.UseExceptionHandler();

@@ -7,7 +7,6 @@ using RaftKv.Caching;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Jobs;
 using RaftKv.Redis;
-using RaftKv.Samples.Counter;
 using RaftKv.Samples.Shop;
 
 // A shop with three instances, any number of workers, and no other software. run.sh gives each its name and addresses; README.md is the tour.
@@ -72,8 +71,7 @@ builder.Services.AddRateLimiter(o =>
 });
 
 builder.Services.AddHealthChecks().AddRaftKv().AddRaftKvBackups();
-builder.Services.AddExceptionHandler<FailureResponses>();
-builder.Services.AddProblemDetails();
+builder.Services.AddRaftKvProblemDetails();
 
 var app = builder.Build();
 app.UseExceptionHandler();

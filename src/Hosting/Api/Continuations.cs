@@ -19,6 +19,6 @@ internal static class Continuations
         var status = Base64Url.DecodeFromChars(continuation, bytes, out _, out var length);
         return status == OperationStatus.Done && length > 0 && bytes[0] == Version
             ? bytes.AsSpan(1..length)
-            : throw new ArgumentException("Continuation is not one that a page has returned.");
+            : throw BadInput.Create("Continuation is not one that a page has returned.");
     }
 }

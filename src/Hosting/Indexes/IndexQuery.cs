@@ -33,7 +33,7 @@ internal readonly record struct IndexQuery(string Name, IndexRange Range, JsonTy
             MayRepeat = index.ListField is >= 0 and var list && (list >= values.Length || values[list] is IndexRange.Choice { Values.Length: > 1 }),
         };
         if (!isFirstPage && !(Continuations.Decode(options.Continuation!) is var last && last.StartsWith(head) && ranges.TryContinueAfter(last)))
-            throw new ArgumentException($"Continuation is not one that a page of the index {Name} has returned, or the index was dropped since.");
+            throw BadInput.Create($"Continuation is not one that a page of the index {Name} has returned, or the index was dropped since.");
         return ranges;
     }
 

@@ -20,6 +20,8 @@ internal sealed class TenantScope
             services.AddSingleton(root => new Resolver(root, resolve));
     }
 
+    public static bool HasResolver(IServiceProvider services) => services.GetService<Resolver>() is not null;
+
     public static AsyncServiceScope Create(IServiceProvider services, CurrentTenant tenant)
     {
         var scope = services.CreateAsyncScope();

@@ -7,14 +7,14 @@ namespace RaftKv.Hosting.Tenants;
 internal static class TenantRules
 {
     public static string CheckName(string name) =>
-        RaftKvOptions.IsName(name) ? name : throw new ArgumentException($"A tenant's name has {RaftKvOptions.NameRule}.", nameof(name));
+        RaftKvOptions.IsName(name) ? name : throw BadInput.Create($"A tenant's name has {RaftKvOptions.NameRule}.", nameof(name));
 
     /// <summary>Returns the name if a tenant with this name can be created and dropped.</summary>
     /// <exception cref="ArgumentException">The name is not allowed, or is that of the default tenant.</exception>
     public static string CheckNotDefault(string name) =>
         CheckName(name) != TenantRecord.Default
             ? name
-            : throw new ArgumentException("The default tenant always exists: it can be neither created nor dropped.", nameof(name));
+            : throw BadInput.Create("The default tenant always exists: it can be neither created nor dropped.", nameof(name));
 
     public static TenantRecord Apply(TenantRecord record, TenantSettings settings)
     {

@@ -65,8 +65,8 @@ public sealed class OutsideProjectTests(Packages packages)
     {
         Assert.Empty(packages.Files.Keys.Except(
         [
-            "RaftKv", "RaftKv.AspNetCore", "RaftKv.Backup.Azure", "RaftKv.Backup.S3", "RaftKv.Caching", "RaftKv.Redis", "RaftKv.Testing",
-            "RaftKv.Tool",
+            "RaftKv", "RaftKv.AspNetCore", "RaftKv.Backup.Azure", "RaftKv.Backup.S3", "RaftKv.Caching", "RaftKv.Identity", "RaftKv.Redis",
+            "RaftKv.Testing", "RaftKv.Tool",
         ]));
         foreach (var (name, file) in packages.Files)
             CheckContent(name, file);

@@ -27,6 +27,7 @@ public sealed class ExactVersionTests : IDisposable
     [InlineData("src/Backup/Azure", "RaftKv")]
     [InlineData("src/Backup/S3", "RaftKv")]
     [InlineData("src/Caching", "RaftKv")]
+    [InlineData("src/Identity", "RaftKv")]
     [InlineData("src/Redis", "RaftKv")]
     [InlineData("src/Testing", "RaftKv")]
     public async Task A_package_needs_exact_versions_of_RaftKv_and_FASTER(string project, string needed)

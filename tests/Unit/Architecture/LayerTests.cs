@@ -22,6 +22,7 @@ public class LayerTests
     [InlineData("src/Hosting/RaftKv.Hosting.csproj", "../Consensus/RaftKv.Consensus.csproj")]
     [InlineData("src/Testing/RaftKv.Testing.csproj", "../Hosting/RaftKv.Hosting.csproj")]
     [InlineData("src/Caching/RaftKv.Caching.csproj", "../Hosting/RaftKv.Hosting.csproj")]
+    [InlineData("src/Identity/RaftKv.Identity.csproj", "../Hosting/RaftKv.Hosting.csproj")]
     [InlineData("src/Redis/RaftKv.Redis.csproj", "../Hosting/RaftKv.Hosting.csproj")]
     [InlineData("src/AspNetCore/RaftKv.AspNetCore.csproj", "../Redis/RaftKv.Redis.csproj")]
     [InlineData("src/Backup/S3/RaftKv.Backup.S3.csproj", "../../Hosting/RaftKv.Hosting.csproj")]

@@ -33,6 +33,7 @@ public sealed partial class LogEventTests
     private static readonly (string Section, string Level, int[] Numbers)[] Unlisted =
     [
         ("Cache", "info", [91]), ("Node", "info", [566]),
+        ("Clients", "debug", [91]),
         ("Node", "info", [1, 2, 3, 5, 6, 7, 8, 9, 10, 11, 16, 17, 18, 21, 37, 48, 344, 400]), ("Node", "debug", [19, 585]),
         ("Groups", "info", [10, 31, 42, 58, 72]),
         ("Connections between nodes", "info", [1, 2, 9, 11, 12, 15, 17, 21]), ("Connections between nodes", "debug", [7, 14]),

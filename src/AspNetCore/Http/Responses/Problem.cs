@@ -62,6 +62,7 @@ internal sealed record Problem(ProblemCode Code, string Detail)
         // The codes of passing failures promise that nothing was changed, or name a single write.
         PartialDeleteException e => Of(e.Failure) is { CanRetry: false, Outcome: ProblemOutcome.Refused } lasting
             ? lasting with { Detail = e.Message, Outcome = ProblemOutcome.Unknown } : new(ProblemCode.NotFinished, e.Message),
+        PartialLoadException e => new(ProblemCode.OutcomeUnknown, e.Message),
         ImportException e => e.Cause.IsOutage() ? new(ProblemCode.NotFinished, e.Message)
             : new(ProblemCode.InvalidRequest, e.Message) { Outcome = ProblemOutcome.Unknown },
         UnavailableException { MayLeaveClaim: true } => new(
@@ -106,9 +107,9 @@ internal sealed record Problem(ProblemCode Code, string Detail)
         UnknownTenantException => ProblemCode.UnknownTenant,
         UnknownMemberException => ProblemCode.UnknownNode,
         UnknownGroupException => ProblemCode.UnknownGroup,
-        TenantExistsException or TokenExistsException => ProblemCode.AlreadyExists,
-        MembershipException or GroupChangeException or RestoreException => ProblemCode.ChangeNotPossible,
-        LockMismatchException or StaleFencingTokenException => ProblemCode.StaleToken,
+        TenantExistsException or TokenExistsException or DuplicateValueException => ProblemCode.AlreadyExists,
+        MembershipException or GroupChangeException or RestoreException or CommandRefusedException => ProblemCode.ChangeNotPossible,
+        LockMismatchException or StaleFencingTokenException or MessageLostException => ProblemCode.StaleToken,
         WrongValueException => ProblemCode.WrongValue,
         IndexNotReadyException => ProblemCode.IndexNotReady,
         TransactionConflictException => ProblemCode.TransactionConflict,

@@ -37,7 +37,7 @@ internal enum ProblemCode
     /// <summary>The path does not support the method.</summary>
     MethodNotAllowed,
 
-    /// <summary>The name of a new tenant or lease is in use.</summary>
+    /// <summary>The name of a new tenant or lease, or a value of a unique index, is in use.</summary>
     AlreadyExists,
 
     /// <summary>The state of the cluster does not allow the change.</summary>

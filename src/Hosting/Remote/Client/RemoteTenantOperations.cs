@@ -96,6 +96,7 @@ internal sealed class RemoteTenantOperations(RemoteExecutor executor, Catalogue 
 
     private static Exception ToException(string type, UnavailableCause cause, string message, string tenant) => type switch
     {
+        nameof(ArgumentException) when tenant == TenantRecord.Default => BadInput.Create(message),
         nameof(ArgumentException) => new ArgumentException(message),
         nameof(ClientAccessException) => new ClientAccessException(message),
         nameof(TenantExistsException) => new TenantExistsException(tenant),

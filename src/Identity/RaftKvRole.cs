@@ -1,0 +1,22 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using Microsoft.AspNetCore.Identity;
+
+namespace RaftKv.Identity;
+
+/// <summary>A role of ASP.NET Core Identity, stored as one record.</summary>
+public class RaftKvRole : IdentityRole
+{
+    /// <summary>Claims that all members get.</summary>
+    public IList<RaftKvClaim> Claims { get; set; } = [];
+
+    /// <summary>
+    /// Names the role in <see cref="RaftKvUser.Memberships"/>. The store sets it when it creates the role, so a later role with the same id or
+    /// name inherits no members.
+    /// </summary>
+    public string? MembershipKey { get; set; }
+}
+
+[JsonSourceGenerationOptions(JsonSerializerDefaults.Web)]
+[JsonSerializable(typeof(RaftKvRole))]
+internal sealed partial class RoleJson : JsonSerializerContext;
