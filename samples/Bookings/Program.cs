@@ -1,3 +1,4 @@
+using RaftKv.AspNetCore;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Samples.Bookings;
@@ -6,7 +7,7 @@ using RaftKv.Samples.Bookings;
 var builder = WebApplication.CreateSlimBuilder(args);
 builder.Logging.AddSimpleConsole(o => o.SingleLine = true).AddFilter("Microsoft.AspNetCore", LogLevel.Warning);
 builder.Services.ConfigureHttpJsonOptions(o => o.SerializerOptions.TypeInfoResolverChain.Add(BookingsJson.Default));
-builder.Services.AddProblemDetails().AddExceptionHandler<FailureResponses>().AddHttpContextAccessor();
+builder.Services.AddRaftKvProblemDetails().AddHttpContextAccessor().AddLogins();
 builder.Configuration["RaftKv:DataDirectory"] ??= "raftkv-data";
 builder.Services.AddRaftKv(builder.Configuration.GetSection("RaftKv"));
 
@@ -19,7 +20,7 @@ builder.Services.AddRaftKvRecords("booking/", BookingsJson.Default.Booking, set 
     .Index("room", booking => booking.Room, booking => booking.End)
     .Index("member", booking => booking.Member, booking => booking.Start));
 
-// The sample has no sign-in. A real service takes the customer from the authenticated user, and never from the path.
+// The path names the customer, so each of its routes needs RequireOwner.
 builder.Services.AddTenantResolver(services => (string?)services.GetRequiredService<IHttpContextAccessor>().HttpContext?.GetRouteValue("customer"));
 builder.Services.AddScoped(services => new Office(services.GetRequiredService<CurrentTenant>().Tenant));
 builder.Services.AddRaftKvWorkers(Office.ReminderQueue, BookingsJson.Default.Booking,
@@ -27,6 +28,7 @@ builder.Services.AddRaftKvWorkers(Office.ReminderQueue, BookingsJson.Default.Boo
 
 var app = builder.Build();
 app.UseExceptionHandler();
+app.UseLogins();
 
 app.MapPut("/{customer}", async (string customer, TenantDirectory tenants) =>
 {
@@ -40,9 +42,9 @@ app.MapPut("/{customer}", async (string customer, TenantDirectory tenants) =>
     }
 
     return Results.NoContent();
-});
+}).ReserveCustomer();
 
-var routes = app.MapGroup("/{customer}");
+var routes = app.MapGroup("/{customer}").RequireOwner();
 routes.MapPut("/members/{id}", (string id, Member member, Office office) => office.PutMemberAsync(id, member));
 routes.MapGet("/members", (string? after, Office office) => office.ListMembersAsync(after));
 routes.MapGet("/teams/{team}", (string team, string? after, Office office) => office.ListTeamAsync(team, after));

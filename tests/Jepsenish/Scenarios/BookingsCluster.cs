@@ -1,6 +1,8 @@
+using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Http.Json;
 using System.Net.Sockets;
+using System.Text.Json.Nodes;
 using RaftKv.Hosting;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
@@ -13,6 +15,9 @@ internal sealed class BookingsCluster : IDisposable
 {
     public const int Size = 3;
 
+    /// <summary>The account that sends a request unless the test names another.</summary>
+    private const string Owner = "owner@example.com";
+
     public static readonly TimeSpan Patience = TimeSpan.FromMinutes(3);
 
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-bookings-").FullName;
@@ -20,6 +25,7 @@ internal sealed class BookingsCluster : IDisposable
     private readonly string[] _web = TakeAddresses(), _peers = TakeAddresses(), _clients = TakeAddresses();
     private readonly ServerProcess[] _processes;
     private readonly HttpClient _http = new() { Timeout = Patience };
+    private readonly ConcurrentDictionary<string, Lazy<Task<string>>> _tokens = [];
     private int _requests;
 
     public BookingsCluster()
@@ -53,15 +59,20 @@ internal sealed class BookingsCluster : IDisposable
     }
 
     /// <summary>Sends a request once. Returns null if the caller has to repeat it.</summary>
-    public async Task<Answer?> TrySendAsync(int instance, HttpMethod method, string path, object? body = null)
+    /// <param name="account">An address, which is registered at its first use; null for no login.</param>
+    public async Task<Answer?> TrySendAsync(int instance, HttpMethod method, string path, object? body = null, string? account = Owner)
     {
         using var request = new HttpRequestMessage(method, $"http://{_web[instance]}/{path}");
         request.Content = body is null ? null : JsonContent.Create(body);
+        if (account is not null)
+            request.Headers.Authorization = new("Bearer", await _tokens.GetOrAdd(account, email => new(() => LogInAsync(email))).Value);
         try
         {
             using var answer = await _http.SendAsync(request);
             Assert.True(answer.StatusCode != HttpStatusCode.InternalServerError, $"{method} {path} has failed\n{LastLines}");
+            // An instance that has started during an outage cannot read tokens yet.
             return answer.StatusCode is HttpStatusCode.ServiceUnavailable or HttpStatusCode.GatewayTimeout
+                || (answer.StatusCode == HttpStatusCode.Unauthorized && account is not null)
                 ? null
                 : new(answer.StatusCode, await answer.Content.ReadAsStringAsync());
         }
@@ -72,11 +83,11 @@ internal sealed class BookingsCluster : IDisposable
     }
 
     /// <summary>Repeats a request at the instances in turn, as a load balancer would.</summary>
-    public async Task<Answer> SendAsync(HttpMethod method, string path, object? body = null)
+    public async Task<Answer> SendAsync(HttpMethod method, string path, object? body = null, string? account = Owner)
     {
         var (answer, attempts, first) = (default(Answer), 0, Interlocked.Increment(ref _requests));
         await UntilAsync($"{method} {path} is answered", async () =>
-            (answer = await TrySendAsync((first + attempts++) % Size, method, path, body)) is not null);
+            (answer = await TrySendAsync((first + attempts++) % Size, method, path, body, account)) is not null);
         return answer! with { IsRepeated = attempts > 1 };
     }
 
@@ -95,6 +106,16 @@ internal sealed class BookingsCluster : IDisposable
     }
 
     private static string[] TakeAddresses() => [.. Enumerable.Range(0, Size).Select(_ => $"127.0.0.1:{FreePorts.Take()}")];
+
+    private async Task<string> LogInAsync(string email)
+    {
+        var login = new { email, password = "Pass-w0rd" };
+        var registered = await SendAsync(HttpMethod.Post, "account/register", login, account: null);
+        Assert.True(registered is { Status: HttpStatusCode.OK } or { Status: HttpStatusCode.BadRequest, IsRepeated: true }, $"{registered}");
+        var answer = await SendAsync(HttpMethod.Post, "account/login", login, account: null);
+        Assert.Equal(HttpStatusCode.OK, answer.Status);
+        return (string)JsonNode.Parse(answer.Body)!["accessToken"]!;
+    }
 
     private ServerProcess Start(int i) => ServerProcess.Start(
         _published ?? Path.Combine(_directory, "bookings"),

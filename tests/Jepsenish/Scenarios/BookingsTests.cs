@@ -36,6 +36,7 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
     public async Task No_booking_overlaps_or_is_lost_and_each_index_equals_its_records_after_kills_a_split_and_a_build()
     {
         await MembersHaveUniqueAddressesAsync();
+        await OnlyItsOwnerReachesACustomerAsync();
         await MissingIndexesAdmitNoDuplicateAsync();
         await OldMembersAreRewrittenAndFoundByTheirDefaultsAsync();
         await BookingsAreCheckedAndRemindedAsync();
@@ -94,9 +95,28 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
         await GetAsync("tour/members?after=nonsense", HttpStatusCode.BadRequest);
     }
 
+    private async Task OnlyItsOwnerReachesACustomerAsync()
+    {
+        const string Eve = "eve@example.com";
+        await _cluster.Client.Tenants.CreateAsync("copy");
+        (HttpMethod Method, string Path, string? Account, HttpStatusCode Status)[] requests =
+        [
+            (HttpMethod.Get, "tour/members", null, HttpStatusCode.Unauthorized), (HttpMethod.Put, "own", null, HttpStatusCode.Unauthorized),
+            (HttpMethod.Put, "tour", Eve, HttpStatusCode.Conflict), (HttpMethod.Get, "tour/members", Eve, HttpStatusCode.NotFound),
+            (HttpMethod.Put, "copy", Eve, HttpStatusCode.Conflict), (HttpMethod.Get, "copy/members", Eve, HttpStatusCode.NotFound),
+            (HttpMethod.Put, "own", Eve, HttpStatusCode.NoContent), (HttpMethod.Get, "own/members", Eve, HttpStatusCode.OK),
+        ];
+        foreach (var request in requests)
+            Assert.Equal(request, request with { Status = (await _cluster.SendAsync(request.Method, request.Path, null, request.Account)).Status });
+        await GetAsync("own/members", HttpStatusCode.NotFound);
+    }
+
     /// <summary>Starts from what a kill leaves between the creation of a tenant and that of its indexes.</summary>
     private async Task MissingIndexesAdmitNoDuplicateAsync()
     {
+        // The account keeps the name.
+        await PutAsync("bare", null);
+        await _cluster.Client.Tenants.DropAsync("bare");
         await _cluster.Client.Tenants.CreateAsync("bare");
         await PutAsync("bare/members/ada", new Member("Ada", "ada@example.com"));
         await PutAsync("bare/members/bob", new Member("Bob", "ada@example.com"), HttpStatusCode.Conflict);
