@@ -163,6 +163,13 @@ groups:
         annotations:
           summary: 'A message in queue {{ $labels.raftkv_queue }} of tenant {{ $labels.db_namespace }} has been due for {{ $value | humanizeDuration }}'
 
+      # Only the instances of the application report it. They take turns, so one of them can show 0 while another one is behind.
+      - alert: RaftKvSubscriptionBehind
+        expr: max by (raftkv_subscription) (max_over_time(raftkv_subscription_lag_seconds[2m])) > 300
+        labels: { severity: warning }
+        annotations:
+          summary: 'Subscription {{ $labels.raftkv_subscription }} is {{ $value | humanizeDuration }} behind'
+
       # Errors of clients, such as a wrong type, do not count.
       - alert: RaftKvRequestsFail
         expr: sum(rate(raftkv_request_duration_seconds_count{error_type=~"QUOTA|OOM|CLUSTERDOWN|TRYAGAIN|UNKNOWN|429|5.."}[5m])) / sum(rate(raftkv_request_duration_seconds_count[5m])) > 0.01

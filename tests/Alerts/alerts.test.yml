@@ -215,6 +215,22 @@ tests:
           - { labels: '{alertname="RaftKvTooManySeries"}', value: 1 }
           - { labels: '{alertname="RaftKvTransactionInDoubt"}', value: 1 }
 
+  - name: the alert of a subscription lasts while another instance takes over, and ends when it has caught up
+    interval: 1m
+    input_series:
+      - { series: 'raftkv_group_has_leader', values: 1x10 }
+      - { series: 'raftkv_subscription_lag_seconds{instance="n1", raftkv_subscription="search"}', values: 240 300 360 0x7 }
+      - { series: 'raftkv_subscription_lag_seconds{instance="n2", raftkv_subscription="search"}', values: 0x3 480 0x5 }
+    promql_expr_test:
+      - expr: &subscriptions count by (alertname, raftkv_subscription) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: *subscriptions
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="RaftKvSubscriptionBehind", raftkv_subscription="search"}', value: 1 }
+      - { expr: *subscriptions, eval_time: 8m, exp_samples: [] }
+
   - name: the alerts of a queue last through a change of leader, and end when it is empty
     interval: 1m
     input_series:

@@ -38,7 +38,7 @@ internal sealed class ImportSets(TenantClient client, CancellationToken cancella
         await foreach (var (key, entry) in client.Scan(Definitions, default, cancellationToken).ConfigureAwait(false))
         {
             keys.Add(key.Span, entry.Revision);
-            if (IndexLines.ReadSet(key.Span, entry.Value.Span) is (var prefix, { Indexes.Length: > 0 }))
+            if (IndexLines.ReadSet(key.Span, entry.Value.Span) is (var prefix, { Indexes.Length: > 0 } or { Subscriptions: not null }))
                 prefixes.Add(prefix);
         }
 

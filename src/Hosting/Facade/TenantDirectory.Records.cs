@@ -43,23 +43,28 @@ public sealed partial class TenantDirectory
 
     private async Task KeepAsync(DeclaredSet set)
     {
-        var (position, isAdministrator, hasListedOwn) = (0L, OwnTenant is null, false);
         await Parts.Clients.Restored.WaitAsync(set.Stopping).ConfigureAwait(false);
-        await new SchemaKeeper(set, Context, name => Open(name).Client).RunAsync(ReadAsync).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await new SchemaKeeper(set, Context, name => Open(name).Client).RunAsync(Follow(set.Keys.Definitions, isPrefix: false, set.Stopping))
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
 
-        async Task<IReadOnlyList<string>> ReadAsync()
+    /// <summary>Returns a function that waits briefly for the next tenants in which a key may have changed. It begins with all tenants.</summary>
+    private Func<Task<IReadOnlyList<string>>> Follow(byte[] key, bool isPrefix, CancellationToken stop)
+    {
+        var (position, isAdministrator, hasListedOwn) = (0L, OwnTenant is null, false);
+        return async () =>
         {
             if (!isAdministrator)
             {
                 if (hasListedOwn)
-                    await Context.Clock.DelayAsync(OwnTenantInterval, set.Stopping).ConfigureAwait(false);
-                (isAdministrator, hasListedOwn) = (await IsAdministratorAsync(set.Stopping).ConfigureAwait(false), true);
+                    await Context.Clock.DelayAsync(OwnTenantInterval, stop).ConfigureAwait(false);
+                (isAdministrator, hasListedOwn) = (await IsAdministratorAsync(stop).ConfigureAwait(false), true);
                 return [OwnTenant!];
             }
 
-            (var names, position, _) = await ReadChangedAsync(set.Keys.Definitions, position, set.Stopping).ConfigureAwait(false);
+            (var names, position, _) = await Parts.Feeds.ReadAsync(key, position, stop, isPrefix).ConfigureAwait(false);
             return names;
-        }
+        };
     }
 
     private async Task<bool> IsAdministratorAsync(CancellationToken cancellationToken)

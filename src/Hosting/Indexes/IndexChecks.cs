@@ -1,8 +1,5 @@
 using System.Text;
 using RaftKv.Engine;
-using RaftKv.Engine.Buffers;
-using RaftKv.Engine.State;
-using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
@@ -119,7 +116,7 @@ internal static class IndexChecks
             if (view.Check is not null && next?.State is CheckState.Passed or CheckState.Partial)
                 current = current with { IsFolded = current.IgnoreCase };
             if (next != view.Check)
-                store.PutBeyondQuota(transaction, known.Stored.With(Replace(current, view.Check, next)));
+                store.PutBeyondQuota(transaction, store.Keys.Definitions, known.Stored.With(Replace(current, view.Check, next)).ToBytes());
             return next;
         }, cancellationToken));
     }
@@ -129,16 +126,6 @@ internal static class IndexChecks
     {
         await store.Client.Clock.DelayAsync(after, store.Client.Context.Stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         (view.State, view.IsOutdated) = (view.State == CheckState.Passed ? CheckState.Presumed : view.State, true);
-    }
-
-    private static void PutBeyondQuota(this RecordStore store, TenantTransaction transaction, StoredIndexes stored)
-    {
-        var bytes = stored.ToBytes();
-        TenantChecks.Value(store.Client.Limits, bytes.Length);
-        using var put = new PooledBuffer();
-        PutCommand.Encode(put, store.Keys.Definitions, bytes);
-        store.Client.WaiveQuota(put.WritableSpan, CommandKind.PutBeyondQuota);
-        transaction.AddQueueCommand(store.Keys.Definitions, put.Span.ToArray(), identity: null);
     }
 
     private static IndexDefinition Replace(IndexDefinition index, IndexCheck? old, IndexCheck? next) =>

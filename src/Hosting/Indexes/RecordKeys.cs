@@ -88,6 +88,8 @@ internal sealed class RecordKeys
     /// <summary>Returns the key of a <see cref="RewriteState"/>. No index has the id 0.</summary>
     public byte[] RewriteOf(int version) => [.. HeadOf(0), (byte)(version >> 24), (byte)(version >> 16), (byte)(version >> 8), (byte)version];
 
+    public SubscriptionKeys SubscriptionOf(string name) => new(this, name);
+
     public int LengthOfEntryValue(ReadOnlyMemory<byte> recordKey) => HashBytes + recordKey.Length - PrefixBytes.Length;
 
     public KeyRange EntriesOf(uint id) => KeyRange.Prefix(HeadOf(id)).After(HeadOf(id), isReverse: false);

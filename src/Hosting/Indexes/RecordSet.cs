@@ -132,6 +132,27 @@ public sealed partial class RecordSet<T>
     public Task<IndexReport> VerifyIndexesAsync(bool repair = false, CancellationToken cancellationToken = default) =>
         _store.Pin().VerifyAsync(repair, cancellationToken);
 
+    /// <summary>Returns the stored subscriptions, with their backlogs.</summary>
+    public Task<IReadOnlyList<SubscriptionDescription>> ListSubscriptionsAsync(CancellationToken cancellationToken = default) =>
+        _store.Pin().ListSubscriptionsAsync(cancellationToken);
+
+    /// <summary>Makes a subscription send all records again, and tell its receiver to drop the rest. It does not wait for that.</summary>
+    /// <returns>False if the tenant has no such subscription.</returns>
+    public Task<bool> ResendAsync(string subscription, CancellationToken cancellationToken = default)
+    {
+        StoredSubscriptions.CheckName(subscription);
+        return _store.Pin().ResendAsync(subscription, adds: false, cancellationToken);
+    }
+
+    /// <summary>Ends a subscription at once, and then deletes its backlog. After an interruption, another call deletes the rest.</summary>
+    /// <remarks>An instance that still subscribes adds it again.</remarks>
+    /// <returns>True if the subscription existed.</returns>
+    public Task<bool> DropSubscriptionAsync(string name, CancellationToken cancellationToken = default)
+    {
+        StoredSubscriptions.CheckName(name);
+        return _store.Pin().DropSubscriptionAsync(name, cancellationToken);
+    }
+
     private ValueTask<bool> WriteAsync(
         byte[] key, ReadOnlyMemory<byte>? value, WriteOptions options, RequestOptions request, CancellationToken cancellationToken) =>
         new(_store.Client.TransactAsync(transaction => _store.WriteAsync(transaction, key, value, options).AsTask(), request, cancellationToken));

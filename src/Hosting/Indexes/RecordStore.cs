@@ -91,7 +91,8 @@ internal sealed class RecordStore(TenantClient client, string prefix, bool share
         return descriptions;
     }
 
-    private KnownIndexes Remember(Entry? entry)
+    /// <summary>Returns the definitions in an entry that was just read, and caches them.</summary>
+    public KnownIndexes Remember(Entry? entry)
     {
         if (Cached is { } known && known.IsSame(entry))
             return known;

@@ -1,4 +1,6 @@
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
 
@@ -49,7 +51,9 @@ internal static class RecordWrites
 
         if (!ReferenceEquals(definitions, known.Stored))
             transaction.Put(keys.Definitions, definitions.ToBytes());
-        // If the transaction reaches its limit here and the delegate goes on, this order leaves only stale entries.
+        // If the transaction reaches its limit here and the delegate goes on, this order leaves only stale entries and needless marks.
+        if (known.Stored.Subscriptions is { } subscriptions)
+            store.Mark(transaction, subscriptions, key, value?.Length ?? 0, isNew: old is null);
         if (value is { } record)
         {
             var expiry = store.ExpiryOfEntries(transaction, key, options with { KeepExpiry = options.KeepExpiry && old is not null });
@@ -75,6 +79,17 @@ internal static class RecordWrites
         // A record that the transaction has written exists, and has no revision yet.
         return (revision == 0 ? current is null : current?.Revision == revision)
             && await store.WriteAsync(transaction, key, value, options).ConfigureAwait(false);
+    }
+
+    /// <summary>Adds a put that no quota of keys or bytes refuses. It precedes the other writes, and the transaction does not read it.</summary>
+    public static void PutBeyondQuota(this RecordStore store, TenantTransaction transaction, byte[] key, byte[] value)
+    {
+        store.Client.CheckKey(key);
+        TenantChecks.Value(store.Client.Limits, value.Length);
+        using var put = new PooledBuffer();
+        PutCommand.Encode(put, key, value);
+        store.Client.WaiveQuota(put.WritableSpan, CommandKind.PutBeyondQuota);
+        transaction.AddQueueCommand(key, put.Span.ToArray(), identity: null);
     }
 
     /// <summary>Checks the arguments of a put before it changes anything.</summary>

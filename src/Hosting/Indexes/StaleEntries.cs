@@ -17,6 +17,17 @@ internal sealed class StaleEntries
 {
     private bool _hasFailed;
 
+    /// <summary>Deletes each key that still has its revision. Returns false if one of them may have stayed.</summary>
+    public static ValueTask<bool> DeleteAsync(TenantClient client, List<KeyEntry> entries, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        // A node charges all writes of a client, so there the deletion must share the admission of its read.
+        var operation = client.Context.IsRemote
+            ? client.Rent<bool>(OperationKind.Write, timeout)
+            : client.RentWithoutQuota<bool>(OperationKind.Write, timeout);
+        Encode(operation, entries);
+        return client.RunAtLevelAsync(operation, AreAllGone, cancellationToken);
+    }
+
     /// <summary>Deletes entries whose records were read after them, and were no hits. False if there are none, or they may have stayed.</summary>
     public async ValueTask<bool> TryDeleteAsync(TenantClient client, List<KeyEntry> entries, TimeSpan left, CancellationToken cancellationToken)
     {
@@ -24,13 +35,7 @@ internal sealed class StaleEntries
             return false;
         try
         {
-            // A node charges all writes of a client, so there the deletion must share the admission of its read.
-            var timeout = (left / 2) + TimeSpan.FromTicks(1);
-            var operation = client.Context.IsRemote
-                ? client.Rent<bool>(OperationKind.Write, timeout)
-                : client.RentWithoutQuota<bool>(OperationKind.Write, timeout);
-            Encode(operation, entries);
-            _hasFailed = !await client.RunAtLevelAsync(operation, AreAllGone, cancellationToken).ConfigureAwait(false);
+            _hasFailed = !await DeleteAsync(client, entries, (left / 2) + TimeSpan.FromTicks(1), cancellationToken).ConfigureAwait(false);
         }
         catch (RaftKvException e)
         {

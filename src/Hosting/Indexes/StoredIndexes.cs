@@ -18,6 +18,10 @@ internal sealed record StoredIndexes(int Version, uint NextId, IndexDefinition[]
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string[]? Abandoned { get; init; }
 
+    /// <summary>Names of the subscriptions; null for none. Version 0.5 ignores this member, and drops it when it changes an index.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string[]? Subscriptions { get; init; }
+
     public static StoredIndexes Read(byte[] key, Entry? stored) =>
         stored is { } entry ? IndexJson.Read(key, entry, IndexJson.Default.StoredIndexes, IsValid) : None;
 
@@ -42,6 +46,8 @@ internal sealed record StoredIndexes(int Version, uint NextId, IndexDefinition[]
     public StoredIndexes Without(Func<IndexDefinition, bool> isRemoved) =>
         Indexes.Any(isRemoved) ? this with { Indexes = [.. Indexes.Where(index => !isRemoved(index))] } : this;
 
+    public bool HasSubscription(string name) => Array.IndexOf(Subscriptions ?? [], name) >= 0;
+
     public bool IsAbandoned(string name) => Array.IndexOf(Abandoned ?? [], name) >= 0;
 
     public StoredIndexes WithAbandoned(string name, bool isAbandoned)
@@ -58,6 +64,7 @@ internal sealed record StoredIndexes(int Version, uint NextId, IndexDefinition[]
         index is { Fields.Length: > 0 } && index.Id < stored.NextId
         && index.Fields.All(field => field is { Path: [not null, ..] } && Enum.IsDefined(field.Kind)) && index.CountLists() <= 1
         && (index.Checks ?? []).All(check => check?.Forms.Length == index.Fields.Length && check.Forms.All(form => form is not null)))
+        && (stored.Subscriptions ?? []) is { Length: <= StoredSubscriptions.MaxSubscriptions } names && names.All(RaftKvOptions.IsName)
         && stored.Version == stored.NeededVersion();
 
     private int NeededVersion() => Indexes.Any(index => index.Fields?.Any(field => field is { IsList: true }) == true) ? ListVersion : CurrentVersion;
@@ -88,6 +95,7 @@ internal sealed record BuildState(string? Continuation, long Records, IndexDupli
 [JsonSerializable(typeof(StoredIndexes))]
 [JsonSerializable(typeof(BuildState))]
 [JsonSerializable(typeof(RewriteState))]
+[JsonSerializable(typeof(SubscriptionState))]
 internal sealed partial class IndexJson : JsonSerializerContext
 {
     public static T Read<T>(byte[] key, Entry entry, JsonTypeInfo<T> type, Func<T, bool> isValid)

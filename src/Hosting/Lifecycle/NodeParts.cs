@@ -52,6 +52,7 @@ internal sealed class NodeParts
             Metrics = Metrics.Requests,
             Commands = Commands,
             Level = _link.Level,
+            ReadClusterId = () => _link.Node.Own.Current.Cluster,
             Stopping = stopping,
         };
         context.Share(() => Renewer);

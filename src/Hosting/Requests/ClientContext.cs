@@ -22,6 +22,9 @@ internal sealed class ClientContext(ClientClock clock)
     /// <summary>True in a client without data.</summary>
     public bool IsRemote { get; init; }
 
+    /// <summary>Returns the id of the cluster. It is valid after the first answer to a request.</summary>
+    public Func<ulong> ReadClusterId { get; set; } = static () => 0;
+
     /// <summary>Lets a client without data read the record of a tenant; otherwise null.</summary>
     public Func<TenantClient, string, CancellationToken, Task<TenantRecord?>>? ReadTenant { get; init; }
 

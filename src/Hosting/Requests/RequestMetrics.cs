@@ -39,6 +39,9 @@ internal sealed class RequestMetrics(Meter meter)
     /// <inheritdoc cref="Tracing.HasListeners"/>
     public static bool IsTracing => Tracing.HasListeners;
 
+    /// <summary>The name and the lag of each running subscriber.</summary>
+    public ConcurrentDictionary<object, (string Name, Func<TimeSpan> Lag)> SubscriptionLags { get; } = ObserveLags(meter);
+
     /// <summary>Names of the tenants in the metrics.</summary>
     public BusyTenants Tenants { get; } = new();
 
@@ -158,6 +161,17 @@ internal sealed class RequestMetrics(Meter meter)
         ListenerQueue.Record(_requests, seconds, name, new("db.operation.name", operation), error is null ? default : new("error.type", error));
         if (isRefused)
             ListenerQueue.Increment(_refused, name);
+    }
+
+    private static ConcurrentDictionary<object, (string Name, Func<TimeSpan> Lag)> ObserveLags(Meter meter)
+    {
+        var lags = new ConcurrentDictionary<object, (string Name, Func<TimeSpan> Lag)>();
+        meter.CreateObservableGauge(
+            "raftkv.subscription.lag",
+            () => lags.Values.GroupBy(each => each.Name, each => (long)each.Lag().TotalSeconds)
+                .Select(same => new Measurement<long>(same.Max(), new KeyValuePair<string, object?>("raftkv.subscription", same.Key))),
+            "s", "Age of the oldest change that this instance has yet to deliver to the subscription's receiver, in any tenant.");
+        return lags;
     }
 
     private static void PostEnd(Activity span, string? tenant, string operation, string? error) =>

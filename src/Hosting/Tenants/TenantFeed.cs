@@ -8,13 +8,13 @@ using RaftKv.Hosting.Watches;
 namespace RaftKv.Hosting.Tenants;
 
 /// <summary>
-/// Follows one key in all tenants, with a watch of each group and one of the catalogue. An idle tenant causes no request. Thread-safe.
+/// Follows a key or a prefix in all tenants, with a watch of each group and one of the catalogue. An idle tenant causes no request. Thread-safe.
 /// </summary>
 /// <remarks>
 /// Invariant: a tenant is listed after each change of its key. A group can report a partition before the catalogue names it, so each new record
 /// lists its tenant too (<c>WorkerPoolTests</c>).
 /// </remarks>
-internal sealed class TenantFeed(Catalogue catalogue, GroupRequests requests, LevelGate? gate, byte[] key)
+internal sealed class TenantFeed(Catalogue catalogue, GroupRequests requests, LevelGate? gate, byte[] key, bool isPrefix)
 {
     private static readonly TimeSpan LongestWait = TimeSpan.FromSeconds(1), RetryPause = TimeSpan.FromMilliseconds(250);
 
@@ -137,7 +137,8 @@ internal sealed class TenantFeed(Catalogue catalogue, GroupRequests requests, Le
 
         async Task ReadChangesAsync()
         {
-            var answer = await requests.SendAsync(new(group, 0), OperationKind.Read, into => WatchGroupCommand.Encode(into, index, key), stop)
+            var answer = await requests.SendAsync(
+                new(group, 0), OperationKind.Read, into => WatchGroupCommand.Encode(into, index, key, isWhole: !isPrefix), stop)
                 .ConfigureAwait(false);
             if (answer.Status is not (ResultStatus.Ok or ResultStatus.NotYet))
                 throw new UnavailableException(UnavailableCause.Other, $"Group {group} has answered a watch with {answer.Status}.");

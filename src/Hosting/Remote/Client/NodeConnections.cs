@@ -115,7 +115,7 @@ internal sealed partial class NodeConnections(INodeDialler dialler, Func<ClientH
             return false;
         }
 
-        context.ReportedLimits = limits;
+        (context.ReportedLimits, context.ReadClusterId) = (limits, () => cluster);
         if (FindTarget(connection) is not { } target)
             return true;
         target.Problem = null;

@@ -18,10 +18,10 @@ public static class WatchGroupCommand
         CommandTraits.ReadOnly | CommandTraits.Query | CommandTraits.IgnoresTransactions | CommandTraits.RunsAtOnce,
         TryApply);
 
-    public static void Encode(PooledBuffer into, ulong from, ReadOnlySpan<byte> key, uint maxBytes = WatchCommand.PageCeiling)
+    public static void Encode(PooledBuffer into, ulong from, ReadOnlySpan<byte> key, uint maxBytes = WatchCommand.PageCeiling, bool isWhole = true)
     {
         into.WriteEnvelope(CommandKind.WatchGroup);
-        WatchCommand.WriteBody(into, from, maxBytes, isWhole: true, key);
+        WatchCommand.WriteBody(into, from, maxBytes, isWhole, key);
     }
 
     /// <summary>Reads the partitions of a result that ended as Ok or NotYet.</summary>

@@ -1,0 +1,144 @@
+using Microsoft.Extensions.Logging;
+using RaftKv.Hosting.Requests;
+
+namespace RaftKv.Hosting.Indexes;
+
+/// <summary>A batch before its records are converted to the application's type.</summary>
+internal sealed record RawBatch(IReadOnlyList<KeyEntry> Records, IReadOnlyList<string> DeletedKeys, long Version, long? DropBelowVersion = null);
+
+/// <summary>Serves one subscription in all tenants. A tenant has a <see cref="TenantDelivery"/> only while it may have work. Thread-safe.</summary>
+/// <remarks>Invariant: no state of a tenant and no exception of the handler ends the subscriber (<c>SubscriptionTests</c>).</remarks>
+/// <param name="name">Name of the subscription.</param>
+/// <param name="records">Keys of the set.</param>
+/// <param name="options">The limits.</param>
+/// <param name="context">The node or client.</param>
+/// <param name="open">Returns the client of a tenant.</param>
+/// <param name="handler">Gives a batch of a tenant to the application.</param>
+internal sealed partial class Subscriber(
+    string name,
+    RecordKeys records,
+    SubscriptionOptions options,
+    ClientContext context,
+    Func<string, TenantClient> open,
+    Func<RecordStore, RawBatch, CancellationToken, Task> handler) : IDisposable
+{
+    /// <summary>Number of tenants that begin their first reads between two pauses.</summary>
+    private const int Burst = 100;
+
+    private static readonly TimeSpan BurstPause = TimeSpan.FromMilliseconds(100), Tick = TimeSpan.FromSeconds(1);
+
+    private readonly Dictionary<string, (TenantDelivery Delivery, Task Run)> _active = [];
+
+    public string Name => name;
+
+    public SubscriptionOptions Options => options;
+
+    public ClientClock Clock => context.Clock;
+
+    public Func<RecordStore, RawBatch, CancellationToken, Task> Handler => handler;
+
+    /// <summary>Limits the batches that are read or handled at a time.</summary>
+    public SemaphoreSlim Slots { get; } = new(options.Concurrency);
+
+    /// <summary>True if the default tenant was last seen empty. A restore into it keeps the revisions and the ids of tenant and cluster.</summary>
+    public bool WasDefaultEmpty { get; set; }
+
+    /// <summary>Runs until the token fires, and then waits for the handlers. Call it once.</summary>
+    /// <param name="feeds">Each waits briefly for the next tenants that may have work. Its first calls return all tenants.</param>
+    /// <param name="stop">Ends the task without an exception.</param>
+    public async Task RunAsync(IEnumerable<Func<Task<IReadOnlyList<string>>>> feeds, CancellationToken stop)
+    {
+        context.Metrics?.SubscriptionLags[this] = (name, () => FindFurthest().Lag);
+        await Task.WhenAll([WatchLagAsync(stop), .. feeds.Select(feed => FollowAsync(feed, stop))]).ConfigureAwait(false);
+        context.Metrics?.SubscriptionLags.TryRemove(this, out _);
+        Task ended;
+        lock (_active)
+            ended = Task.WhenAll(_active.Values.Select(static entry => entry.Run));
+        await ended.ConfigureAwait(false);
+    }
+
+    public void Dispose() => Slots.Dispose();
+
+    /// <summary>Returns a store that stays with the tenant which answers first.</summary>
+    public RecordStore Open(string tenant) => new(open(tenant).Pin(), records.Prefix);
+
+    /// <summary>Removes the delivery of an idle tenant, unless a change has arrived meanwhile.</summary>
+    public bool TryRemove(string tenant)
+    {
+        lock (_active)
+            return !_active[tenant].Delivery.HasChange && _active.Remove(tenant);
+    }
+
+    /// <summary>Shows a failure in the health check and the log. The health check gets no message that could have keys or values.</summary>
+    public void Report(string? tenant, Exception failure, TimeSpan pause)
+    {
+        var reason = (tenant is null ? "" : $"tenant {tenant}: ")
+            + (failure is UnavailableException or QuotaExceededException or LimitExceededException or ClientAccessException
+                ? failure.Message : $"a delivery has thrown {failure.GetType().Name}");
+        if (context.Problems.Report($"subscription {name}", reason, pause))
+            LogFailure(context.Logger, failure, name, reason);
+    }
+
+    [LoggerMessage(620, LogLevel.Warning, "subscription {name} cannot deliver, and tries again: {reason}")]
+    private static partial void LogFailure(ILogger logger, Exception failure, string name, string reason);
+
+    [LoggerMessage(621, LogLevel.Warning, "subscription {name} lags: {reason}")]
+    private static partial void LogLag(ILogger logger, string name, string reason);
+
+    private (string? Tenant, TimeSpan Lag) FindFurthest()
+    {
+        lock (_active)
+            return _active.Select(static pair => (Tenant: (string?)pair.Key, pair.Value.Delivery.Lag)).DefaultIfEmpty().MaxBy(static t => t.Lag);
+    }
+
+    private async Task WatchLagAsync(CancellationToken stop)
+    {
+        while (!stop.IsCancellationRequested)
+        {
+            if (FindFurthest() is var (tenant, lag) && lag > options.MaxLag
+                && $"tenant {tenant} is {(long)lag.TotalSeconds} s behind" is var reason
+                && context.Problems.Report($"lag of subscription {name}", reason, Tick))
+                LogLag(context.Logger, name, reason);
+            await Clock.DelayAsync(Tick, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    private async Task FollowAsync(Func<Task<IReadOnlyList<string>>> feed, CancellationToken stop)
+    {
+        while (!stop.IsCancellationRequested)
+        {
+            try
+            {
+                foreach (var tenants in (await feed().ConfigureAwait(false)).Chunk(Burst))
+                {
+                    // Thousands of reads at once would overload the node.
+                    if (tenants.Count(tenant => Notify(tenant, stop)) > Burst / 2)
+                        await Clock.DelayAsync(BurstPause, stop).ConfigureAwait(false);
+                }
+            }
+            catch (Exception e) when (e.IsObstacle() || stop.IsCancellationRequested)
+            {
+                if (!stop.IsCancellationRequested)
+                    Report(null, e, Tick);
+                await Clock.DelayAsync(Tick, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+    }
+
+    /// <summary>Returns true if the tenant was idle.</summary>
+    private bool Notify(string tenant, CancellationToken stop)
+    {
+        lock (_active)
+        {
+            if (_active.TryGetValue(tenant, out var known))
+            {
+                known.Delivery.Notify();
+                return false;
+            }
+
+            var delivery = new TenantDelivery(this, tenant);
+            _active.Add(tenant, (delivery, Task.Run(() => delivery.RunAsync(stop), CancellationToken.None)));
+            return true;
+        }
+    }
+}

@@ -1,0 +1,123 @@
+using System.Text;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
+
+namespace RaftKv.Hosting.Indexes;
+
+/// <summary>The stored parts of a subscription at one moment.</summary>
+/// <param name="IsDefined">True if writers mark their records.</param>
+/// <param name="Anchor">Revision of the anchor; null if it is missing, or comes from another cluster or tenant.</param>
+/// <param name="State">The progress; null before the first turn.</param>
+internal sealed record SubscriptionView(bool IsDefined, ulong? Anchor, SubscriptionState? State)
+{
+    /// <summary>True if the receiver may have records that no mark corrects, and the resend for that has not begun.</summary>
+    public bool NeedsResend => Anchor is null || State?.Anchor != Anchor;
+}
+
+/// <summary>The requests of one turn of a delivery. They outlast brief outages, and slow down at the quota. Not thread-safe.</summary>
+/// <remarks>Invariant: a mark is deleted only if its record was not written after the mark was read (<c>SubscriptionTests</c>).</remarks>
+internal sealed class SubscriptionStore(RecordStore store, string name, CancellationToken cancellationToken)
+{
+    private const int MaxBatchBytes = 4 << 20;
+
+    private readonly IndexSteps _steps = new(store, cancellationToken);
+    private readonly SubscriptionKeys _keys = store.Keys.SubscriptionOf(name);
+
+    private TenantClient Client => store.Client;
+
+    private ReadOnlyMemory<byte>[] ViewKeys => [store.Keys.Definitions, _keys.Anchor, _keys.State];
+
+    /// <summary>A restore into another cluster or tenant, and a recovery, keep the revisions. The ids are known after the first answer.</summary>
+    private string Origin => FormattableString.Invariant($"{Client.Context.ReadClusterId():x16}/{(Client.Keys as PinnedRouter)?.Id ?? 0}");
+
+    public Task<SubscriptionView> ReadAsync() =>
+        _steps.RetryAsync(async () => ToView(await Client.GetManyAsync(ViewKeys, default, cancellationToken).ConfigureAwait(false)));
+
+    /// <summary>Takes over from all earlier turns, and begins a resend if one is needed. Returns null if the subscription is gone.</summary>
+    public async Task<SubscriptionView?> BeginTurnAsync()
+    {
+        while (await ReadAsync().ConfigureAwait(false) is { IsDefined: true } view)
+        {
+            if (view.Anchor is not { } anchor)
+            {
+                await TryPutAsync(view, _keys.Anchor, Encoding.UTF8.GetBytes(Origin)).ConfigureAwait(false);
+                continue;
+            }
+
+            var version = Math.Max((view.State?.Version ?? 0) + 1, Client.WallNow * TimeSpan.MicrosecondsPerMillisecond);
+            var state = view.NeedsResend ? new(version, anchor, version, null) : view.State! with { Version = version };
+            if (await TryStoreAsync(view, state).ConfigureAwait(false) is { } begun)
+                return begun;
+        }
+
+        return null;
+    }
+
+    /// <summary>Returns the new view; null if the stored one has changed.</summary>
+    public async Task<SubscriptionView?> TryStoreAsync(SubscriptionView view, SubscriptionState state) =>
+        await TryPutAsync(view, _keys.State, state.ToBytes()).ConfigureAwait(false) ? view with { State = state } : null;
+
+    /// <summary>Returns the next marks whose records fit into a batch.</summary>
+    public async Task<RangePage<KeyEntry>> ReadMarksAsync(int limit, string? continuation)
+    {
+        var page = await ReadPageAsync(_keys.Marks, limit, continuation).ConfigureAwait(false);
+        var (count, bytes) = (0, 0L);
+        while (count < page.Items.Count && bytes < MaxBatchBytes)
+            bytes += SubscriptionKeys.LengthOf(page.Items[count++].Entry);
+        return count == page.Items.Count ? page
+            : new() { Items = [.. page.Items.Take(count)], Continuation = Continuations.Encode(page.Items[count - 1].Key.Span) };
+    }
+
+    public Task<RangePage<KeyEntry>> ReadRecordsAsync(int limit, string? continuation) => ReadPageAsync(store.Keys.Records, limit, continuation);
+
+    /// <summary>Reads the present values of marked records.</summary>
+    public async Task<RawBatch> ReadMarkedAsync(IReadOnlyList<KeyEntry> marks, long version)
+    {
+        ReadOnlyMemory<byte>[] keys = [.. marks.Select(mark => _keys.OwnerOf(mark.Entry))];
+        var entries = await _steps.RetryAsync(() => Client.GetPlainAsync(keys, default, cancellationToken).AsTask()).ConfigureAwait(false);
+        var (records, deleted) = (new List<KeyEntry>(keys.Length), new List<string>());
+        for (var i = 0; i < keys.Length; i++)
+        {
+            if (entries[i] is { } entry)
+                records.Add(new(keys[i], entry));
+            else
+                deleted.Add(store.Keys.NameOf(keys[i]));
+        }
+
+        return new(records, deleted, version);
+    }
+
+    /// <summary>Sends one request for each partition, because a transaction over several would hold up the writers of these records.</summary>
+    public async Task DeleteMarksAsync(IReadOnlyList<KeyEntry> marks)
+    {
+        foreach (var part in marks.GroupBy(mark => Client.RouteOf(mark.Key.Span)))
+        {
+            await _steps.RetryAsync(async () =>
+                await StaleEntries.DeleteAsync(Client, [.. part], Client.Timeout, cancellationToken).ConfigureAwait(false)
+                    ? true : throw new UnavailableException(UnavailableCause.Other, "The group has refused to delete delivered changes."))
+                .ConfigureAwait(false);
+        }
+    }
+
+    private Task<RangePage<KeyEntry>> ReadPageAsync(KeyRange range, int limit, string? continuation) => _steps.RetryAsync(() =>
+        KeyScans.ReadPageAsync(Client.Scan(range, new() { Limit = limit + 1, Continuation = continuation }, cancellationToken), limit, MaxBatchBytes)
+            .AsTask());
+
+    private Task<bool> TryPutAsync(SubscriptionView view, byte[] key, byte[] value) => _steps.RetryAsync(() => Client.TransactAsync(
+        async transaction =>
+        {
+            if (ToView(await transaction.GetManyAsync(ViewKeys).ConfigureAwait(false)) != view)
+                return false;
+            store.PutBeyondQuota(transaction, key, value);
+            return true;
+        },
+        default,
+        cancellationToken));
+
+    private SubscriptionView ToView(IReadOnlyList<Entry?> entries) => new(
+        store.Remember(entries[0]).Stored.HasSubscription(name),
+        entries[1] is { } anchor && anchor.Text == Origin ? anchor.Revision : null,
+        SubscriptionState.Read(_keys.State, entries[2]));
+}

@@ -1,0 +1,117 @@
+using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Transactions;
+
+namespace RaftKv.Hosting.Indexes;
+
+/// <summary>Adds, feeds, describes and drops the subscriptions in the definitions of a set.</summary>
+/// <remarks>Invariant: a write that commits after the definition of a subscription has marked its record (<c>SubscriptionTests</c>).</remarks>
+internal static class StoredSubscriptions
+{
+    public const int MaxSubscriptions = 16;
+
+    private const int MaxSampledMarks = 1_000;
+
+    /// <summary>Marks a record as changed for each subscription.</summary>
+    /// <remarks>
+    /// Only the mark of a new record needs room in the quota. So a full tenant can still change and delete records, and exceeds its quota by at
+    /// most one mark for each record and subscription.
+    /// </remarks>
+    public static void Mark(this RecordStore store, TenantTransaction transaction, string[] names, byte[] key, int length, bool isNew)
+    {
+        foreach (var name in names)
+        {
+            var keys = store.Keys.SubscriptionOf(name);
+            var (mark, value) = (keys.MarkOf(key), keys.MarkValue(key, store.Client.WallNow, length));
+            if (isNew)
+                transaction.Put(mark, value);
+            else
+                store.PutBeyondQuota(transaction, mark, value);
+        }
+    }
+
+    /// <summary>Makes a subscription send the present state. Returns false if it is not stored, and <paramref name="adds"/> is false.</summary>
+    public static Task<bool> ResendAsync(this RecordStore store, string name, bool adds, CancellationToken cancellationToken) =>
+        store.ChangeAsync(async transaction =>
+        {
+            var stored = (await store.ReadIndexesAsync(transaction).ConfigureAwait(false)).Stored;
+            if (!stored.HasSubscription(name))
+            {
+                if (!adds)
+                    return false;
+                if (stored.Subscriptions?.Length >= MaxSubscriptions)
+                    throw new LimitExceededException($"The records '{store.Keys.Prefix}' have the limit of {MaxSubscriptions} subscriptions.");
+                await store.RequireNoFlushAsync(transaction, name).ConfigureAwait(false);
+                stored = stored with { Subscriptions = [.. stored.Subscriptions ?? [], name] };
+            }
+
+            // The subscribers watch the definitions, so these are also written if they stay the same.
+            store.PutBeyondQuota(transaction, store.Keys.Definitions, stored.ToBytes());
+            transaction.Delete(store.Keys.SubscriptionOf(name).Anchor);
+            return true;
+        }, cancellationToken);
+
+    public static async Task<bool> DropSubscriptionAsync(this RecordStore store, string name, CancellationToken cancellationToken)
+    {
+        var existed = await store.ChangeAsync(async transaction =>
+        {
+            var stored = (await store.ReadIndexesAsync(transaction).ConfigureAwait(false)).Stored;
+            if (!stored.HasSubscription(name))
+                return false;
+            var rest = Array.FindAll(stored.Subscriptions!, other => other != name);
+            transaction.Put(store.Keys.Definitions, (stored with { Subscriptions = rest.Length == 0 ? null : rest }).ToBytes());
+            return true;
+        }, cancellationToken).ConfigureAwait(false);
+        await new IndexSteps(store, cancellationToken).WalkAsync(store.Keys.SubscriptionOf(name).All, Delete, _ => { }).ConfigureAwait(false);
+        return existed;
+
+        Task<bool> Delete(TenantTransaction transaction, IndexStep step)
+        {
+            // A subscriber or a restore can bring the subscription back between two steps.
+            var isDropped = !step.Stored.HasSubscription(name);
+            foreach (var key in isDropped ? step.Keys : [])
+                transaction.Delete(key);
+            return Task.FromResult(isDropped);
+        }
+    }
+
+    public static async Task<IReadOnlyList<SubscriptionDescription>> ListSubscriptionsAsync(
+        this RecordStore store, CancellationToken cancellationToken)
+    {
+        var (client, descriptions) = (store.Client, new List<SubscriptionDescription>());
+        foreach (var name in (await store.ReadIndexesAsync(default, cancellationToken).ConfigureAwait(false)).Stored.Subscriptions ?? [])
+        {
+            descriptions.Add(await client.DescribeSubscriptionAsync(
+                store.Keys, name, key => client.GetAsync(key, default(ReadOptions), cancellationToken), cancellationToken).ConfigureAwait(false));
+        }
+
+        return descriptions;
+    }
+
+    public static async Task<SubscriptionDescription> DescribeSubscriptionAsync(
+        this TenantClient client, RecordKeys records, string name, Func<byte[], ValueTask<Entry?>> read, CancellationToken cancellationToken)
+    {
+        var keys = records.SubscriptionOf(name);
+        var marks = await KeyScans.ReadPageAsync(
+            client.Scan(keys.Marks, new() { Limit = MaxSampledMarks + 1 }, cancellationToken), MaxSampledMarks, 1 << 20).ConfigureAwait(false);
+        var state = SubscriptionState.Read(keys.State, await read(keys.State).ConfigureAwait(false));
+        var (anchor, now) = (await read(keys.Anchor).ConfigureAwait(false), client.WallNow);
+        return new()
+        {
+            Prefix = records.Prefix,
+            Name = name,
+            Backlog = marks.Continuation is null ? marks.Items.Count
+                : await client.CountAsync(keys.Marks, false, default, cancellationToken).ConfigureAwait(false),
+            Lag = TimeSpan.FromMilliseconds(now - marks.Items.Select(mark => SubscriptionKeys.DateOf(mark.Entry)).Append(now).Min()),
+            IsResending = state is not { ResendVersion: null } || state.Anchor != anchor?.Revision,
+        };
+    }
+
+    /// <exception cref="ArgumentException">The name is not allowed.</exception>
+    public static void CheckName(string name)
+    {
+        ArgumentNullException.ThrowIfNull(name);
+        if (!RaftKvOptions.IsName(name))
+            throw new ArgumentException("The name of a subscription has 1 to 64 characters of A-Z a-z 0-9 _ . -", nameof(name));
+    }
+}

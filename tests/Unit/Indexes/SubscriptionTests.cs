@@ -1,0 +1,342 @@
+using System.Diagnostics.Metrics;
+using System.Text.Json.Nodes;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Indexes;
+using RaftKv.Testing;
+using RaftKv.Tests.Harness;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Indexes;
+
+/// <summary>Subscriptions that feed a <see cref="Receiver"/>.</summary>
+[Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
+public class SubscriptionTests
+{
+    private const string Acme = IndexedTenant.Name;
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public async Task The_receiver_ends_equal_after_kills_an_absence_a_split_and_a_rollback(int seed)
+    {
+        await using var cluster = await TestCluster.StartAsync(3);
+        await using var receiver = new Receiver();
+        var (random, isOver, writes) = (new Random(seed), false, 0);
+        var options = new SubscriptionOptions { MaxBatchSize = 8, MaxRetryDelay = TimeSpan.FromSeconds(10) };
+        var tenants = cluster.CreateClient(o => o.RequestTimeout = Wait.Patience).Tenants;
+        var tenant = await tenants.CreateAsync(Acme);
+        var writers = Task.WhenAll(WriteAsync(), WriteAsync());
+        receiver.Before = async _ =>
+        {
+            await PassAsync(random.NextDouble() / 5);
+            if (random.Next(10) == 0)
+                throw new IOException("a request has failed");
+        };
+        foreach (var node in cluster.Nodes)
+            receiver.Subscribe(node.Node.Tenants, options);
+        await PassAsync(4);
+        using var backup = new MemoryStream();
+        await cluster.Leader.Node.BackupAsync(backup);
+
+        foreach (var node in cluster.Nodes)
+            await RestartAsync(node);
+        await tenants.AlterAsync(Acme, settings => settings with { Partitions = 4 });
+        await Wait.UntilAsync(async () => (await tenants.DescribeAsync(Acme)).Groups.Count == 4);
+        receiver.IsAway = true;
+        await RestartAsync([.. cluster.Nodes]);
+        await EndWritesAsync();
+        await PassAsync(120);
+        receiver.IsAway = false;
+        await receiver.AssertEqualAsync(tenant);
+        var resends = receiver.Stored.Select(batch => batch.DropBelowVersion).OfType<long>().Distinct();
+        Assert.Single(resends);
+
+        (isOver, backup.Position) = (false, 0);
+        writers = Task.WhenAll(WriteAsync(), WriteAsync());
+        await cluster.Leader.Node.RestoreAsync(backup, new() { Tenants = [Acme], Replace = true });
+        await RestartAsync(cluster.Nodes[random.Next(3)]);
+        await EndWritesAsync();
+        await receiver.AssertEqualAsync(tenant);
+        Assert.Equal(2, resends.Count());
+        Assert.Empty(receiver.OutOfOrder);
+        Assert.InRange(writes, 100, int.MaxValue);
+
+        async Task RestartAsync(params TestNode[] nodes)
+        {
+            await Task.WhenAll(nodes.Select(node => node.KillAsync()));
+            await PassAsync(random.NextDouble());
+            await Task.WhenAll(nodes.Select(node => node.RestartAsync()));
+            Array.ForEach(nodes, node => receiver.Subscribe(node.Node.Tenants, options));
+            await PassAsync(3);
+        }
+
+        Task EndWritesAsync()
+        {
+            isOver = true;
+            return writers;
+        }
+
+        async Task WriteAsync()
+        {
+            for (var people = PeopleOf(tenant); !isOver; await PassAsync(random.NextDouble() / 4))
+            {
+                // Some records are busy. Others are written once, so no later write hides a lost change.
+                var key = $"{random.Next(random.Next(2) == 0 ? 4 : 150)}";
+                var error = await Record.ExceptionAsync(async () =>
+                    await (random.Next(4) == 0 ? people.DeleteAsync(key) : people.PutAsync(key, new Person(null, ++writes))));
+                Assert.True(error?.IsOutage() != false, $"{error}");
+            }
+        }
+    }
+
+    [Theory]
+    [InlineData(1, "node")]
+    [InlineData(4, "administrator")]
+    [InlineData(4, "tenant")]
+    public async Task The_present_state_comes_first_and_then_each_write_of_any_instance(int partitions, string subscriber)
+    {
+        await using var t = await IndexedTenant.StartAsync(partitions, records: 25);
+        await using var receiver = new Receiver();
+        var token = subscriber == "tenant" ? await t.Node.Tenants.CreateTokenAsync(Acme) : null;
+        var tenants = subscriber == "node" ? t.Node.Tenants : t.Cluster.CreateClient(o => (o.Tenant, o.Token) = (Acme, token)).Tenants;
+        receiver.Subscribe(tenants, new() { MaxBatchSize = 10 });
+        await receiver.AssertEqualAsync(t.Tenant);
+        Assert.Equal([(10, false), (10, false), (5, true)], receiver.Stored.Select(b => (b.Records.Count, b.DropBelowVersion is not null)));
+
+        await PassAsync(10);
+        await t.Remote.PutAsync(new string('k', 300), new Person("long"));
+        await t.Remote.DeleteAsync("001");
+        await t.Tenant.TransactAsync(async tx => await t.People.In(tx).PutAsync("a{b}", new Person("a")) && await t.People.In(tx).DeleteAsync("002"));
+        await t.People.RewriteAsync(1, person => person with { Age = person.Age % 20 });
+        await receiver.AssertEqualAsync(t.Tenant);
+        Assert.Equal(1, receiver.Resends);
+        Assert.Equal(0, await t.Cluster.Tenant.CountAsync(KeyRange.All));
+    }
+
+    [Fact]
+    public async Task A_write_during_the_handler_is_delivered_afterwards()
+    {
+        await using var t = await IndexedTenant.StartAsync();
+        await using var receiver = await SubscribeAsync(t);
+        receiver.Before = async batch => _ = batch.Records is [{ Value.Age: 1 }] && await t.People.PutAsync("a", new Person("a", 2));
+        await t.People.PutAsync("a", new Person("a", 1));
+        await receiver.AssertEqualAsync(t.Tenant);
+        Assert.Equal(2, receiver.Find("a")?.Age);
+    }
+
+    [Fact]
+    public async Task A_late_batch_has_a_lower_version_and_does_not_count_as_delivered()
+    {
+        await using var t = await IndexedTenant.StartAsync();
+        await using var receiver = await SubscribeAsync(t);
+        var (hasBegun, mayEnd) = (new TaskCompletionSource(), new TaskCompletionSource());
+        receiver.Before = _ => hasBegun.TrySetResult() ? mayEnd.Task : Task.CompletedTask;
+        await t.Tenant.TransactAsync(async tx => await t.People.In(tx).PutAsync("a", new("a")) && await t.People.In(tx).PutAsync("b", new("b")));
+        await hasBegun.Task;
+
+        // Another instance takes over, as after a pause of this one, and dies after its first batch.
+        var turn = await new SubscriptionStore(new RecordStore(t.Tenant.Client.Pin(), "p/"), Receiver.Name, default).BeginTurnAsync();
+        await receiver.StoreAsync(new() { Tenant = Acme, Records = [(await t.People.GetAsync("a"))!], Version = turn!.State!.Version });
+        mayEnd.SetResult();
+        await receiver.AssertEqualAsync(t.Tenant);
+        Assert.Equal(1, receiver.Ignored);
+    }
+
+    [Theory]
+    [InlineData(Acme, "rollback")]
+    [InlineData(Acme, "other cluster")]
+    [InlineData(Acme, "drop and restore")]
+    [InlineData(Acme, "drop and create")]
+    [InlineData(Acme, "flush")]
+    [InlineData("default", "rollback")]
+    [InlineData("default", "other cluster")]
+    [InlineData("default", "flush and restore")]
+    public async Task The_receiver_drops_what_the_tenant_has_lost(string name, string loss)
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        await using var other = loss == "other cluster" ? await TestCluster.StartAsync() : null;
+        await using var receiver = new Receiver();
+        var node = cluster.Leader.Node;
+        var tenant = name == Acme ? await node.Tenants.CreateAsync(name) : cluster.Tenant;
+        receiver.Subscribe(node.Tenants);
+        await PeopleOf(tenant).PutAsync("kept", new Person("kept"));
+        await receiver.AssertEqualAsync(tenant);
+        using var backup = new MemoryStream();
+        await node.BackupAsync(backup);
+        await PeopleOf(tenant).DeleteAsync("kept");
+        await PeopleOf(tenant).PutAsync("lost", new Person("lost"));
+        await receiver.AssertEqualAsync(tenant);
+        await PassAsync(5);
+
+        backup.Position = 0;
+        if (other is not null)
+        {
+            await cluster.Leader.KillAsync();
+            receiver.Subscribe((node = other.Leader.Node).Tenants);
+        }
+
+        if (loss.StartsWith("drop", StringComparison.Ordinal))
+            await node.Tenants.DropAsync(name);
+        if (loss.StartsWith("flush", StringComparison.Ordinal))
+            await tenant.DeleteRangeAsync(KeyRange.All);
+        await PassAsync(1);
+        if (loss == "drop and create")
+            await node.Tenants.CreateAsync(name);
+        else if (loss != "flush")
+            await node.RestoreAsync(backup, new() { Tenants = [name], Replace = loss == "rollback" });
+        await receiver.AssertEqualAsync(node.Tenants.Open(name));
+        Assert.Null(receiver.Find("lost", name));
+    }
+
+    [Fact]
+    public async Task A_resend_makes_up_for_writes_that_bypassed_the_set()
+    {
+        await using var t = await IndexedTenant.StartAsync(partitions: 4, records: 3);
+        await using var receiver = await SubscribeAsync(t);
+        await t.Tenant.PutAsync("p/raw", """{"email":"raw"}""");
+        await t.Tenant.DeleteAsync("p/000");
+        await PassAsync(10);
+        Assert.Null(receiver.Find("raw"));
+        Assert.False(await t.Remote.ResendAsync("unknown"));
+        Assert.True(await t.Remote.ResendAsync(Receiver.Name));
+        await receiver.AssertEqualAsync(t.Tenant);
+    }
+
+    [Fact]
+    public async Task Version_0_5_can_read_the_definitions_and_causes_a_resend_if_it_stores_them()
+    {
+        await using var t = await IndexedTenant.StartAsync(records: 3);
+        await using var receiver = await SubscribeAsync(t);
+        var definitions = JsonNode.Parse((await t.Tenant.GetAsync("~indexes/p/"))!.Value.Text)!.AsObject();
+        Assert.Equal((1, """["copy"]"""), ((int)definitions["version"]!, definitions["subscriptions"]!.ToJsonString()));
+        definitions.Remove("subscriptions");
+        using var batch = t.Tenant.CreateBatch();
+        await t.Tenant.BatchAsync(batch.Put("~indexes/p/", definitions.ToJsonString()).Delete("p/000"));
+        await receiver.AssertEqualAsync(t.Tenant);
+    }
+
+    [Fact]
+    public async Task The_backlog_has_one_key_for_each_changed_record_and_ends_with_a_drop()
+    {
+        await using var t = await IndexedTenant.StartAsync(records: 5, hasIndexes: false);
+        await (await SubscribeAsync(t)).DisposeAsync();
+        using var export = new MemoryStream();
+        for (var i = 0; i < 20; i++)
+            await t.Remote.PutAsync($"{i % 2:D3}", new Person(null, i));
+        await PassAsync(5);
+        var backlog = Assert.Single(await t.People.ListSubscriptionsAsync());
+        Assert.Equal((2, 5, false), (backlog.Backlog, (int)Math.Round(backlog.Lag.TotalSeconds), backlog.IsResending));
+
+        await t.Node.ExportAsync(export, new() { Tenant = Acme });
+        Assert.DoesNotContain("~", System.Text.Encoding.UTF8.GetString(export.ToArray()), StringComparison.Ordinal);
+        export.Position = 0;
+        await t.Node.ImportAsync(export, new() { Tenant = Acme, Overwrite = true });
+        Assert.Equal(5, Assert.Single(await t.Tenant.Client.ListSubscriptionsAsync(default)).Backlog);
+
+        Assert.True(await t.People.DropSubscriptionAsync(Receiver.Name));
+        await t.Remote.PutAsync("later", new Person(null));
+        Assert.Equal(0, await t.Tenant.CountAsync(KeyRange.Prefix("~index/")));
+        Assert.False(await t.People.DropSubscriptionAsync(Receiver.Name));
+    }
+
+    [Fact]
+    public async Task A_full_tenant_gets_its_subscription_and_changes_and_deletes_records()
+    {
+        await using var t = await IndexedTenant.StartAsync(records: 20, hasIndexes: false);
+        await t.Node.Tenants.AlterAsync(Acme, settings => settings with { MaxKeys = 20, MaxOperationsPerSecond = 20 });
+        await using var receiver = new Receiver();
+        receiver.Subscribe(t.Node.Tenants);
+        await Wait.UntilAsync(() => receiver.Resends > 0);
+        await PassAsync(5);
+        await t.People.PutAsync("000", new Person("changed"));
+        await t.People.DeleteAsync("001");
+        await PassAsync(10);
+        Assert.Equal(("changed", null), (receiver.Find("000")?.Email, receiver.Find("001")));
+        await Assert.ThrowsAsync<QuotaExceededException>(async () => await t.People.PutAsync("new", new Person(null)));
+    }
+
+    [Fact]
+    public async Task A_refused_record_holds_up_no_other_record_or_tenant()
+    {
+        await using var t = await IndexedTenant.StartAsync();
+        await using var receiver = await SubscribeAsync(t);
+        receiver.Before = batch => batch.Records.Any(record => record.Value.Age < 0) ? throw new FormatException() : Task.CompletedTask;
+        await Task.WhenAll(Enumerable.Range(-1, 9).Select(i => t.People.PutAsync($"{i}", new Person(null, i)).AsTask()));
+        var other = await t.Node.Tenants.CreateAsync("other");
+        await PeopleOf(other).PutAsync("a", new Person("a"));
+        await receiver.AssertEqualAsync(other);
+        await Wait.UntilAsync(async () => await t.People.ListSubscriptionsAsync() is [{ Backlog: 1 }]);
+        await t.People.PutAsync("-1", new Person(null, 1));
+        await receiver.AssertEqualAsync(t.Tenant);
+    }
+
+    [Fact]
+    public async Task A_host_shows_the_lag_of_a_hanging_or_failing_receiver_in_its_health_and_its_metric()
+    {
+        await using var t = await IndexedTenant.StartAsync();
+        await using var receiver = new Receiver();
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.AddRaftKv(t.Cluster.Nodes[0]).AddHealthChecks().AddRaftKvServices();
+        Subscribe();
+        Assert.Throws<ArgumentException>(Subscribe);
+        using var host = builder.Build();
+        await host.StartAsync();
+        await receiver.AssertEqualAsync(t.Tenant);
+        Assert.Equal((0, "no service waits"), await ObserveAsync());
+
+        var mayEnd = new TaskCompletionSource();
+        (receiver.Before, receiver.IsAway) = (_ => mayEnd.Task, true);
+        await t.People.PutAsync("a", new Person("a"));
+        await PassAsync(20.5);
+        var (lag, health) = await ObserveAsync();
+        Assert.Equal(20, lag);
+        Assert.Matches(@"^lag of subscription copy: tenant acme is \d+ s behind$", health);
+        mayEnd.SetResult();
+        await PassAsync(10);
+        (lag, health) = await ObserveAsync();
+        Assert.Equal(30, lag);
+        Assert.EndsWith("; subscription copy: tenant acme: a delivery has thrown IOException", health, StringComparison.Ordinal);
+
+        receiver.IsAway = false;
+        await receiver.AssertEqualAsync(t.Tenant);
+        await PassAsync(10);
+        Assert.Equal((0, "no service waits"), await ObserveAsync());
+        await host.StopAsync();
+
+        void Subscribe() => builder.Services.AddRaftKvSubscription(Receiver.Name, "p/", PersonJson.Default.Person, (batch, services, _) =>
+                services.GetRequiredService<CurrentTenant>().Name == batch.Tenant ? receiver.StoreAsync(batch) : throw new InvalidDataException(),
+            new() { MaxLag = TimeSpan.FromSeconds(10), MaxRetryDelay = TimeSpan.FromSeconds(2) });
+
+        async Task<(long, string?)> ObserveAsync()
+        {
+            var seconds = -1L;
+            using var listener = new MeterListener();
+            listener.InstrumentPublished = (instrument, _) =>
+            {
+                if (instrument.Meter == t.Node.Metrics.Meter && instrument.Name == "raftkv.subscription.lag")
+                    listener.EnableMeasurementEvents(instrument);
+            };
+            listener.SetMeasurementEventCallback<long>((_, value, _, _) => seconds = value);
+            listener.Start();
+            listener.RecordObservableInstruments();
+            var report = await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
+            return (seconds, report.Entries["raftkv-services"].Description);
+        }
+    }
+
+    private static RecordSet<Person> PeopleOf(Tenant tenant) => tenant.Records("p/", PersonJson.Default.Person);
+
+    private static Task PassAsync(double seconds) => Wait.SimulatedAsync(TimeSpan.FromSeconds(seconds), default);
+
+    private static async Task<Receiver> SubscribeAsync(IndexedTenant t)
+    {
+        var receiver = new Receiver();
+        receiver.Subscribe(t.Node.Tenants);
+        await receiver.AssertEqualAsync(t.Tenant);
+        return receiver;
+    }
+}
