@@ -18,6 +18,7 @@ builder.Services.AddRaftKvRecords("member/", BookingsJson.Default.Member, set =>
 builder.Services.AddRaftKvRecords("booking/", BookingsJson.Default.Booking, set => set
     .Index("room", booking => booking.Room, booking => booking.End)
     .Index("member", booking => booking.Member, booking => booking.Start));
+MemberSearch.AddTo(builder);
 
 // The sample has no sign-in. A real service takes the customer from the authenticated user, and never from the path.
 builder.Services.AddTenantResolver(services => (string?)services.GetRequiredService<IHttpContextAccessor>().HttpContext?.GetRouteValue("customer"));
@@ -46,6 +47,7 @@ var routes = app.MapGroup("/{customer}");
 routes.MapPut("/members/{id}", (string id, Member member, Office office) => office.PutMemberAsync(id, member));
 routes.MapGet("/members", (string? after, Office office) => office.ListMembersAsync(after));
 routes.MapGet("/teams/{team}", (string team, string? after, Office office) => office.ListTeamAsync(team, after));
+routes.MapGet("/search", (string words, CurrentTenant customer, MemberSearch search) => search.Find(customer.Name, words));
 routes.MapGet("/emails/{email}", (string email, Office office) => office.FindMemberAsync(email));
 routes.MapGet("/members/{id}/bookings", (string id, string? after, Office office) => office.ListBookingsAsync(id, after));
 routes.MapPut("/bookings/{id}", (string id, Booking booking, Office office) => office.BookAsync(id, booking));

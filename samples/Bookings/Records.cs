@@ -22,4 +22,5 @@ internal sealed record Page<T>(IEnumerable<Item<T>> Items, string? Next);
 [JsonSourceGenerationOptions(JsonSerializerDefaults.Web)]
 [JsonSerializable(typeof(Page<Member>))]
 [JsonSerializable(typeof(Page<Booking>))]
+[JsonSerializable(typeof(Page<string>))]
 internal sealed partial class BookingsJson : JsonSerializerContext;

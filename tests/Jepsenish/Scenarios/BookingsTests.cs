@@ -57,8 +57,13 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
             ("room", b => $"{b.Room} {b.End:u}"), ("member", b => $"{b.Member} {b.Start:u}"), ("start", b => $"{b.Start:u}"));
         var members = await ReadRecordsAsync<Member>("member/");
         Assert.Distinct(members.Select(m => m.Value.Email));
-        // The rewrite and the empty index of teams have one key each.
-        await AssertIndexesAsync("member/", members, otherKeys: 2, ("email", m => m.Email));
+        await _cluster.UntilAsync("the search has all changes", async () =>
+            await Acme.Records("member/", TypeOf<Member>()).ListSubscriptionsAsync() is [{ Backlog: 0, IsResending: false }]);
+        Assert.Equal(
+            members.Select(m => new Item<string>(m.Id, $"{m.Value.Name} {m.Value.Email}")),
+            (await ReadPagesAsync<string>("acme/search", "?words=example")).OrderBy(m => m.Id, StringComparer.Ordinal));
+        // The rewrite and the empty index of teams have one key each, and the subscription has two.
+        await AssertIndexesAsync("member/", members, otherKeys: 4, ("email", m => m.Email));
 
         Assert.Equal(members, await ReadPagesAsync<Member>("acme/members"));
         Assert.Equal(

@@ -35,7 +35,11 @@ internal sealed class ShopInstance(string name, string directory) : IDisposable
     {
         var own = new DirectoryInfo(AppContext.BaseDirectory);
         var server = Path.GetDirectoryName(RealCluster.BuiltServer())!;
-        foreach (var file in Directory.GetFiles(Path.Combine(own.Parent!.Parent!.FullName, project, own.Name)))
+        var built = Path.Combine(own.Parent!.Parent!.FullName, project, own.Name);
+        // The native libraries of a sample's packages.
+        if (Path.Combine(built, "runtimes") is var runtimes && Directory.Exists(runtimes))
+            Directory.CreateSymbolicLink(Path.Combine(directory, "runtimes"), runtimes);
+        foreach (var file in Directory.GetFiles(built))
         {
             var name = Path.GetFileName(file);
             File.Copy(File.Exists(Path.Combine(server, name)) ? Path.Combine(server, name) : file, Path.Combine(directory, name));
