@@ -1,10 +1,11 @@
-/* The indexes of the chosen tenant, and the lookup of records by one of them. */
+/* The indexes and subscriptions of the chosen tenant, and the lookup of records by an index. */
 
 const matchesPerPage = 50
 
 // Null until they are read.
 let indexes = null
 let indexError = ''
+let subscriptions = []
 let indexReading = new AbortController()
 // Name of the chosen `index`, and the JSON array that its first properties are `equal` to; null while the table lists keys.
 let lookup = null
@@ -16,6 +17,7 @@ async function followIndexes() {
   indexReading.abort()
   indexReading = new AbortController()
   const { signal } = indexReading
+  followSubscriptions(signal)
   while (!signal.aborted) {
     await whenVisible()
     const [latest, problem] = await readNewRoute(`${tenantPath()}/indexes`, signal)
@@ -32,6 +34,31 @@ async function followIndexes() {
       list()
     await pause(problem ? 10_000 : indexes.some(index => !index.isReady) ? 3000 : 30_000)
   }
+}
+
+/* After a failed read the list is empty, because old numbers would mislead. A node of version 0.5 lacks the route. */
+async function followSubscriptions(signal) {
+  while (!signal.aborted) {
+    await whenVisible()
+    const latest = await readNewRoute(`${tenantPath()}/subscriptions`, signal).catch(() => [])
+    if (signal.aborted)
+      return
+    subscriptions = latest
+    showSubscriptions()
+    await pause(subscriptions.length ? 10_000 : 30_000)
+  }
+}
+
+function showSubscriptions() {
+  $('subscriptions').hidden = !subscriptions.length
+  show($('subscriptions').querySelector('ul'), ...subscriptions.map(({ prefix, name, backlog, lagMs, isResending }) => {
+    const link = linkTo('data', { tenant: dataTenant, prefix }, quote(name))
+    const state = backlog ? `${plural(backlog, 'change')} waiting, ${period(lagMs)} behind` : isResending ? 'no change waiting' : 'up to date'
+    link.append(make('span', {}, isResending ? 'resending' : ''),
+      make('small', { className: lagMs > 60_000 ? 'danger' : '' }, `${prefix} ${state}`))
+    return make('li', {}, link)
+  }))
+  showIndexWarning()
 }
 
 function describeState({ isReady, indexedRecords, duplicates }) {
@@ -70,7 +97,7 @@ function showIndexWarning() {
   $('index-warning').hidden = !canWrite() || (editor.value.hidden && !isEdited()) || !isIndexed(editor.key.value)
 }
 
-const isIndexed = key => indexes?.some(({ prefix }) => key.startsWith(prefix))
+const isIndexed = key => [...indexes ?? [], ...subscriptions].some(({ prefix }) => key.startsWith(prefix))
 
 async function readMatches(continuation, limit, signal) {
   const query = new URLSearchParams({ prefix: dataPrefix, ...lookup, ...listOrder(), limit, ...(continuation && { continuation }) })

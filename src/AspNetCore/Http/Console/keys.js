@@ -332,10 +332,11 @@ function openData({ tenant, prefix = '', key, keyBase64, index, equal = '', reve
   filter.reverse.checked = reverse === 'true'
   lookup = index ? { index, equal } : null
   if (isOtherTenant)
-    [branches, indexes, indexError] = [new Map(), null, '']
+    [branches, indexes, indexError, subscriptions] = [new Map(), null, '', []]
   if (isOtherTenant || !isDataOpen)
     followIndexes()
   showIndexes()
+  showSubscriptions()
   readTree(isOtherTenant || !isDataOpen)
   $('its-queues').href = addressOf('queues', { tenant })
   if (isOtherList) {

@@ -11,7 +11,8 @@ namespace RaftKv.AspNetCore.Http;
 
 /// <summary>
 /// GET /v1/tenants/NAME/indexes lists the stored indexes, and GET /v1/tenants/NAME/lookup?prefix=P&amp;index=I&amp;equal=JSON reads records
-/// by one of them. Errors: 409 for an index that is missing or half-built, 429 for a quota, 503 if the read failed.
+/// by one of them. GET /v1/tenants/NAME/subscriptions lists the subscriptions.
+/// Errors: 409 for an index that is missing or half-built, 429 for a quota, 503 if the read failed.
 /// </summary>
 internal static class IndexApi
 {
@@ -22,6 +23,11 @@ internal static class IndexApi
             var indexes = await tenants.Open(context, name).Client.ListIndexesAsync(context.RequestAborted);
             return ApiResponse.Ok(indexes.Select(IndexSummary.Of).ToList());
         })).WithMetadata(new RouteDescription("listIndexes", "Returns indexes with the progress of their builds.", typeof(List<IndexSummary>)));
+        routes.MapGet("/v1/tenants/{name}/subscriptions", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
+        {
+            var subscriptions = await tenants.Open(context, name).Client.ListSubscriptionsAsync(context.RequestAborted);
+            return ApiResponse.Ok(subscriptions.Select(SubscriptionSummary.Of).ToList());
+        })).WithMetadata(new RouteDescription("listSubscriptions", "Returns subscriptions with their backlogs.", typeof(List<SubscriptionSummary>)));
         routes.MapGet("/v1/tenants/{name}/lookup", (HttpContext context, string name) => ApiResponse.WriteAsync(context,
         async () =>
         {

@@ -56,6 +56,7 @@ namespace RaftKv.AspNetCore.Http;
 [JsonSerializable(typeof(KeysRequest))]
 [JsonSerializable(typeof(PrefixList))]
 [JsonSerializable(typeof(List<IndexSummary>))]
+[JsonSerializable(typeof(List<SubscriptionSummary>))]
 [JsonSerializable(typeof(ElementResponse))]
 [JsonSerializable(typeof(QueueList))]
 [JsonSerializable(typeof(MessageList))]

@@ -53,7 +53,7 @@ public sealed class RoleTests
         [RouteAccess.ReadTenant] =
         [
             "getKey", "getLock", "getMessageValue", "listElements", "listGuards", "listKeys", "listLocks", "listQueues", "peekMessages", "setCookie",
-            "watch", "getTenantOutcome", "listPrefixes", "listIndexes", "lookUpRecords", "countKeys", "getKeys",
+            "watch", "getTenantOutcome", "listPrefixes", "listIndexes", "lookUpRecords", "countKeys", "getKeys", "listSubscriptions",
         ],
         [RouteAccess.WriteTenant] =
         [

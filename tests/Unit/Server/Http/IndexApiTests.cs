@@ -26,6 +26,17 @@ public sealed class IndexApiTests
         Assert.Equal(new DuplicateSummary("Köln", "member/2", "member/1"), Assert.Single(indexes[2].Duplicates));
     }
 
+    [Fact]
+    public async Task The_list_of_subscriptions_has_their_backlogs()
+    {
+        await using var node = await HttpNode.StartAsync();
+        var members = await node.AddMembersAsync();
+        await new RecordStore(node.Tenants.Open("orders").Client, "member/").ResendAsync("search", adds: true, default);
+        await members.DeleteAsync("3");
+        var listed = Assert.Single(await ReadAsync<List<SubscriptionSummary>>(node, "/v1/tenants/orders/subscriptions"));
+        Assert.Equal(new("member/", "search", Backlog: 1, listed.LagMs, IsResending: true), listed);
+    }
+
     [Theory]
     [InlineData("""index=email&equal=["ADA%2B1@example.com"]""", "1")]
     [InlineData("""index=email&equal=["ada"]""", "")]

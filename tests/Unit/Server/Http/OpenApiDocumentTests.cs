@@ -112,6 +112,7 @@ public sealed class OpenApiDocumentTests : IAsyncLifetime
             ("GET", "/v1/tenants/{name}/elements/{key}", "/v1/tenants/default/elements/cart", null),
             ("GET", "/v1/tenants/{name}/prefixes", "/v1/tenants/orders/prefixes?separators=a", null),
             ("GET", "/v1/tenants/{name}/indexes", "/v1/tenants/orders/indexes", null),
+            ("GET", "/v1/tenants/{name}/subscriptions", "/v1/tenants/orders/subscriptions", null),
             ("GET", "/v1/tenants/{name}/lookup", "/v1/tenants/orders/lookup?prefix=a&index=b", null),
             ("GET", "/v1/live/tenants", "/v1/live/tenants", null),
             ("GET", "/v1/live/queues", "/v1/live/queues", null),
