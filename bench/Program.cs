@@ -34,7 +34,7 @@ var root = new RootCommand("RaftKv's measurements")
         NeighbourCommand.Create(),
         ScaleNode.Create(), SlowCommand.Create(), WatchCommand.Create(), CutsCommand.Create(), BackupCommand.Create(), QueueCommand.Create(),
         RestartCommand.Create(), StartCommand.Create(), PipelineCommand.Create(), CustomersCommand.Create(),
-        BusyKeyCommand.Create(), ScriptsCommand.Create(),
+        BusyKeyCommand.Create(), ScriptsCommand.Create(), SubscriptionCommand.Create(),
         ClientCommand.Create(), ClientFootprint.Create(), DelayCommand.Create(), EnginesCommand.Create(), RecordsCommand.Create(),
 };
 // After Ctrl+C there must be time to stop servers and delete their data.
