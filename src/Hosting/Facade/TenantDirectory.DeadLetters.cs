@@ -9,6 +9,9 @@ public sealed partial class TenantDirectory
 {
     private const int RetriesAtATime = 16;
 
+    /// <summary>Time that a tenant gets in a page. With the time of the page, it stays below the 20 s of an HTTP request.</summary>
+    private static readonly TimeSpan RetryTimeOfTenant = TimeSpan.FromSeconds(10);
+
     /// <summary>Puts the dead letters of a queue back in all tenants, as <see cref="TenantQueue{T}.RetryDeadLettersAsync(CancellationToken)"/> does.
     /// </summary>
     /// <remarks>A tenant that is unavailable or refuses the call does not stop the others. The result names it.</remarks>
@@ -21,6 +24,7 @@ public sealed partial class TenantDirectory
         async () => (await RetryDeadLettersAsync(queue, "", TimeSpan.MaxValue, cancellationToken).ConfigureAwait(false)).Result);
 
     /// <summary>Serves the tenants whose names follow <paramref name="after"/>, and begins no further ones after a time.</summary>
+    /// <remarks>Unless the time is <see cref="TimeSpan.MaxValue"/>, a tenant fails after <see cref="RetryTimeOfTenant"/>.</remarks>
     /// <returns>The name of the last tenant that was served, if others follow.</returns>
     internal async Task<(RetriedDeadLetters Result, string? Next)> RetryDeadLettersAsync(
         string queue, string after, TimeSpan time, CancellationToken cancellationToken)
@@ -52,13 +56,21 @@ public sealed partial class TenantDirectory
         async Task<(string Name, long Moved, RaftKvException? Failure)> RetryAsync(string name)
         {
             var moved = 0L;
+            using var timer = new CancellationTokenSource(time == TimeSpan.MaxValue ? Timeout.InfiniteTimeSpan : RetryTimeOfTenant, Context.Clock);
+            using var late = CancellationTokenSource.CreateLinkedTokenSource(timer.Token, cancellationToken);
             try
             {
-                return (name, await Open(name).Queue(queue).RetryDeadLettersAsync(n => moved = n, cancellationToken).ConfigureAwait(false), null);
+                return (name, await Open(name).Queue(queue).RetryDeadLettersAsync(n => moved = n, late.Token).ConfigureAwait(false), null);
             }
             catch (RaftKvException e)
             {
                 return (name, moved, e);
+            }
+            catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+            {
+                return (name, moved, new RaftKvException(
+                    $"The retry is not complete after {RetryTimeOfTenant.TotalSeconds} s. It has put {moved} dead letters back. "
+                    + "Repeat it for this tenant."));
             }
         }
     }

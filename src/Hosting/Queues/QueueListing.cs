@@ -14,6 +14,9 @@ internal static class QueueListing
     /// <summary>Pages of keys without a queue after which a page of queues ends, beside one for each partition.</summary>
     private const int MaxEmptyPages = 32;
 
+    /// <summary>Maximum number of pauses that a list keeps in memory. A tenant with more needs a read for each listed queue.</summary>
+    private const int MaxKeptPauses = 100;
+
     /// <summary>The keys of all queues whose names have no tag begin with a brace. The search begins there, and wraps around.</summary>
     private static ReadOnlySpan<byte> FirstQueueKey => "{"u8;
 
@@ -42,16 +45,15 @@ internal static class QueueListing
     }
 
     /// <summary>Returns null for a key whose prefix no name leads to.</summary>
-    public static QueueDescription? DescribeQueue(ReadOnlySpan<byte> key, QueueCounts counts, IReadOnlySet<string>? paused = null)
+    public static QueueDescription? DescribeQueue(ReadOnlySpan<byte> key, QueueCounts counts, bool isPaused = false)
     {
         var prefix = QueueKeys.PrefixOf(key, out _);
         if (!KeyPartitioner.HasTag(prefix) || !Utf8.IsValid(prefix))
             return null;
-        var text = Encoding.UTF8.GetString(prefix);
         return new QueueDescription
         {
-            Name = StoredQueue.NameOf(text),
-            IsPaused = paused?.Contains(text) == true,
+            Name = StoredQueue.NameOf(Encoding.UTF8.GetString(prefix)),
+            IsPaused = isPaused,
             Ready = counts.Ready,
             NotDue = counts.NotDue,
             Dead = counts.Dead,
@@ -65,8 +67,9 @@ internal static class QueueListing
         this TenantClient client, byte[]? after, ScanOptions options, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         client = client.Pin();
-        var pauses = await client.ScanPausesAsync(options, cancellationToken).ConfigureAwait(false);
-        var paused = pauses.Select(PrefixOfPause).ToHashSet();
+        var kept = await client.ScanPauses([], options, cancellationToken).Take(MaxKeptPauses + 1).ToListAsync(cancellationToken)
+            .ConfigureAwait(false);
+        var (paused, hasAllPauses) = (kept.Select(PrefixOfPause).ToHashSet(), kept.Count <= MaxKeptPauses);
         var first = FirstQueueKey.ToArray();
         (byte[] From, byte[] End)[] ranges = after is not null && after.AsSpan().SequenceCompareTo(first) < 0
             ? [(after, first)] : [(after ?? first, []), ([], first)];
@@ -78,26 +81,60 @@ internal static class QueueListing
                 HasLogTime = true,
                 IsLaterPage = true,
             };
-            var ahead = new Queue<byte[]>(pauses.Where(key => end.Length == 0 && key.AsSpan().SequenceCompareTo(from) > 0));
+            var pauses = end.Length > 0 ? AsyncEnumerable.Empty<byte[]>()
+                : hasAllPauses ? kept.ToAsyncEnumerable() : client.ScanPauses(from, options, cancellationToken);
+            var ahead = pauses.Where(key => key.AsSpan().SequenceCompareTo(from) > 0).GetAsyncEnumerator(cancellationToken);
+            await using var disposal = ahead.ConfigureAwait(false);
+            var hasPause = await ahead.MoveNextAsync().ConfigureAwait(false);
             await foreach (var entry in scan.RunAsync(from, cancellationToken).ConfigureAwait(false))
             {
-                while (ahead.TryPeek(out var pause) && pause.AsSpan().SequenceCompareTo(entry.Key.Span) <= 0)
-                    yield return (pause, await client.DescribeIfEmptyAsync(ahead.Dequeue(), options, cancellationToken).ConfigureAwait(false));
+                while (hasPause && ahead.Current.AsSpan().SequenceCompareTo(entry.Key.Span) <= 0)
+                {
+                    yield return (ahead.Current, await client.DescribeIfEmptyAsync(ahead.Current, options, cancellationToken).ConfigureAwait(false));
+                    hasPause = await ahead.MoveNextAsync().ConfigureAwait(false);
+                }
+
+                if (after is not null && entry.Key.Span.SequenceEqual(after))
+                    continue;
                 var counts = QueueCounts.Read(entry.Entry.Value.Span);
-                if (after is null || !entry.Key.Span.SequenceEqual(after))
-                    yield return (entry.Key, counts is null ? null : DescribeQueue(entry.Key.Span, counts.Value, paused));
+                var isPaused = counts is not null && await IsPausedAsync(entry.Key).ConfigureAwait(false);
+                yield return (entry.Key, counts is null ? null : DescribeQueue(entry.Key.Span, counts.Value, isPaused));
             }
 
-            foreach (var pause in ahead)
-                yield return (pause, await client.DescribeIfEmptyAsync(pause, options, cancellationToken).ConfigureAwait(false));
+            for (; hasPause; hasPause = await ahead.MoveNextAsync().ConfigureAwait(false))
+                yield return (ahead.Current, await client.DescribeIfEmptyAsync(ahead.Current, options, cancellationToken).ConfigureAwait(false));
+        }
+
+        async ValueTask<bool> IsPausedAsync(ReadOnlyMemory<byte> dueKey)
+        {
+            var prefix = Encoding.UTF8.GetString(QueueKeys.PrefixOf(dueKey.Span, out _));
+            if (hasAllPauses)
+                return paused.Contains(prefix);
+            var (key, read) = (Encoding.UTF8.GetBytes(QueuePause.KeyPrefix + prefix), new ReadOptions { Consistency = options.Consistency });
+            try
+            {
+                return await client.SendPageAsync(
+                    isLater: true,
+                    async () => await client.GetAsync(key, read, cancellationToken).ConfigureAwait(false) is not null,
+                    null,
+                    cancellationToken).ConfigureAwait(false);
+            }
+            catch (Exception e) when (e is WrongValueException or TooLongException)
+            {
+                // A key of another kind stops the workers too.
+                return e is WrongValueException;
+            }
         }
     }
 
-    /// <summary>Returns the keys of the tenant's pauses in their order.</summary>
-    private static ValueTask<List<byte[]>> ScanPausesAsync(this TenantClient client, ScanOptions options, CancellationToken cancellationToken) =>
-        client.Scan(Encoding.UTF8.GetBytes(QueuePause.KeyPrefix), default, default, options with { KeysOnly = true }, cancellationToken)
+    /// <summary>Returns the keys of the tenant's pauses in their order, from a key on.</summary>
+    private static IAsyncEnumerable<byte[]> ScanPauses(
+        this TenantClient client, byte[] from, ScanOptions options, CancellationToken cancellationToken) =>
+        client.Scan(
+                Encoding.UTF8.GetBytes(QueuePause.KeyPrefix), from, default, options with { KeysOnly = true, PageSize = MaxKeptPauses + 1 },
+                cancellationToken)
             .Where(static entry => KeyPartitioner.HasTag(entry.Key.Span) && Utf8.IsValid(entry.Key.Span))
-            .Select(static entry => entry.Key.ToArray()).ToListAsync(cancellationToken);
+            .Select(static entry => entry.Key.ToArray());
 
     private static string PrefixOfPause(byte[] key) => Encoding.UTF8.GetString(key.AsSpan(QueuePause.KeyPrefix.Length));
 

@@ -59,7 +59,9 @@ public sealed class QueueMessage<T> : IAsyncDisposable
     public CancellationToken Lost => Delivery.Lost;
 
     /// <summary>Context of the span that has added the message, as the parent of your own span. The default if the message has none.</summary>
-    /// <remarks>Only a message that was added in a sampled trace, and without an <see cref="EnqueueId"/>, has a context.</remarks>
+    /// <remarks>
+    /// A message has a context if it was added without an <see cref="EnqueueId"/>, in a sampled span of the activity source <c>RaftKv.Queues</c>.
+    /// </remarks>
     public ActivityContext TraceContext => TraceInId.ContextOf(Delivery.State.Id.Span);
 
     internal QueueDelivery Delivery { get; }

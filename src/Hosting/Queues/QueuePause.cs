@@ -31,11 +31,15 @@ internal sealed class QueuePause(StoredQueue queue)
 
     // Timestamp from before the last read that has found no pause.
     private long _absentAt = Never;
+    private QueuePause? _original;
 
     /// <summary>True if a worker may take messages without another read.</summary>
     public bool IsKnownAbsent => Volatile.Read(ref _absentAt) is not Never and var at && Client.Clock.GetElapsedTime(at) < ReadInterval;
 
     private TenantClient Client => queue.Client;
+
+    /// <summary>Returns an object that begins with the last read of this one, and reports its own reads to this one.</summary>
+    public QueuePause Copy() => new(queue) { _absentAt = Volatile.Read(ref _absentAt), _original = this };
 
     /// <summary>Returns true if the queue is paused. The quota does not count the read, and it has no span.</summary>
     public async ValueTask<bool> BlocksTakesAsync(CancellationToken cancellationToken)
@@ -50,6 +54,8 @@ internal sealed class QueuePause(StoredQueue queue)
         if (await Client.RunAtLevelAsync(poll, HasFoundKey, cancellationToken).ConfigureAwait(false))
             return true;
         Volatile.Write(ref _absentAt, askedAt);
+        if (_original is not null)
+            Volatile.Write(ref _original._absentAt, askedAt);
         return false;
     }
 

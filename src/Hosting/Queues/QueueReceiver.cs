@@ -20,7 +20,7 @@ internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel) : I
     private readonly KeySignal _signal = new(queue.Client, queue.DueKey, queue.Node.Stopping);
 
     // Not the object of the handle: a read by another caller would end the idle state without a call of the channel.
-    private readonly QueuePause _pause = new(queue);
+    private readonly QueuePause _pause = queue.Pause.Copy();
 
     // True from a read that has found due messages until their take. Otherwise slow commands could make each read of the pause too old.
     private bool _isTakeAllowed;
@@ -165,7 +165,7 @@ internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel) : I
             Fail(error);
     }
 
-    /// <summary>Waits until the queue may have changed or a message is due, and reads the queue when it is not paused.</summary>
+    /// <summary>Waits until the queue may have changed or a message is due, and reads the pause and the queue.</summary>
     private async Task WatchAsync((long Wait, ulong Revision, long At)? known)
     {
         try
@@ -185,17 +185,21 @@ internal sealed class QueueReceiver(StoredQueue queue, QueueChannel channel) : I
                     return;
             }
 
-            if (await _pause.BlocksTakesAsync(queue.Node.Stopping).ConfigureAwait(false))
+            var isPaused = _pause.BlocksTakesAsync(queue.Node.Stopping).AsTask();
+            var reading = queue.PeekAsync(isOfWorker: true, queue.Node.Stopping).AsTask();
+            await Task.WhenAll(isPaused, reading).ConfigureAwait(false);
+            if (await isPaused.ConfigureAwait(false))
             {
                 await queue.Client.Clock.DelayAsync(QueuePause.ReadInterval, queue.Node.Stopping).ConfigureAwait(false);
                 return;
             }
 
-            var read = await queue.PeekAsync(isOfWorker: true, queue.Node.Stopping).ConfigureAwait(false);
+            var read = await reading.ConfigureAwait(false);
             lock (channel.Gate)
             {
                 Note(read.Wait, read.Revision);
-                _isTakeAllowed = IsDue && Wanted > 0;
+                // A take that is under way serves this read. The flag would otherwise outlast it, and allow a take after a later pause.
+                _isTakeAllowed = IsDue && Wanted > 0 && _taking is null;
                 if (IsDue)
                     channel.OnCall(sendsAtOnce: true);
             }

@@ -9,9 +9,12 @@ namespace RaftKv.Hosting.Collections;
 /// Starts the spans of messages, as OpenTelemetry's semantic conventions for messaging name them. Each becomes <see cref="Activity.Current"/>,
 /// so start it in an async method or dispose it before returning. A span that is not sampled is null. Thread-safe.
 /// </summary>
+/// <remarks>
+/// Invariant: only an application that listens to this source stores trace contexts, which use quota (<c>QueueTracingTests</c>).
+/// </remarks>
 internal static class QueueSpans
 {
-    private static readonly ActivitySource Source = new("RaftKv", PeerVersions.Program);
+    private static readonly ActivitySource Source = new("RaftKv.Queues", PeerVersions.Program);
 
     public static bool AreWanted => Source.HasListeners() && !RequestMetrics.AreSpansSuppressed;
 

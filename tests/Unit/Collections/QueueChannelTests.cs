@@ -170,6 +170,18 @@ public sealed class QueueChannelTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_loop_of_single_messages_does_not_read_the_pause_for_each()
+    {
+        const int Count = 20;
+        var queue = await OpenAsync(new TenantSettings());
+        await Task.WhenAll(await EnqueueAsync(queue, [.. Enumerable.Repeat("v", Count)]));
+        _sent.Clear();
+        for (var i = 0; i < Count; i++)
+            await (await queue.DequeueAsync()).CompleteAsync();
+        Assert.InRange(_sent.Count(kind => kind is CommandKind.QueuePeek or CommandKind.QueuePoll), 2, Count + 2);
+    }
+
+    [Fact]
     public async Task A_completion_over_several_groups_is_counted_at_once_makes_room_and_shows_no_receipt()
     {
         var shop = await _cluster.Nodes[0].Node.Tenants.CreateAsync("shop", new TenantSettings { Partitions = 2, MaxBytes = 20_000 });

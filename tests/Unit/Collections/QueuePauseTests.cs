@@ -58,6 +58,57 @@ public sealed class QueuePauseTests : IAsyncLifetime, IDisposable
     }
 
     [ApiFact]
+    public async Task A_worker_with_slow_handlers_begins_nothing_after_a_pause_during_one()
+    {
+        await Task.WhenAll(Enumerable.Range(0, 100).Select(i => Queue.EnqueueAsync($"{i}").AsTask()));
+        _workers.Add(Queue.ProcessAsync((message, _) => HandleAsync(message, TimeSpan.FromSeconds(5)), 1, _stop.Token));
+        for (var round = 0; round < 8; round++)
+        {
+            // The second handler follows a completion that had to wait for a read of the pause.
+            var expected = _begun.Count + 2;
+            while (_begun.Count < expected)
+                await DelayAsync(TimeSpan.FromMilliseconds(500));
+            await Queue.PauseAsync();
+            await DelayAsync(TimeSpan.FromSeconds(6));
+            Assert.Equal(expected, _begun.Count);
+            await Queue.ResumeAsync();
+        }
+    }
+
+    [Fact]
+    public async Task A_list_with_more_pauses_than_it_keeps_has_each_queue_once()
+    {
+        var tenant = await Tenants.CreateAsync("many", new TenantSettings { Partitions = 3 });
+        var empty = Enumerable.Range(0, 250).Select(i => $"e{i:000}").ToList();
+        await Task.WhenAll(empty.Append("z").Select(name => tenant.Queue(name).PauseAsync()));
+        foreach (var name in new[] { "running", "z", "ü{7}", "eu{7}" })
+            await tenant.Queue(name).EnqueueAsync("m");
+        var (listed, next) = (new List<QueueDescription>(), default(byte[]));
+        do
+        {
+            (var page, next) = await tenant.Client.ListQueuesAsync(next, 1, default, default);
+            listed.AddRange(page);
+        }
+        while (next is not null);
+        (string, bool)[] expected = [("running", false), ("z", true), .. empty.Select(name => (name, true)), ("ü{7}", false), ("eu{7}", false)];
+        Assert.Equal(expected, listed.Select(q => (q.Name, q.IsPaused)));
+        Assert.Equal(expected, await tenant.ListQueuesAsync().Select(q => (q.Name, q.IsPaused)).ToListAsync());
+    }
+
+    [Fact]
+    public async Task A_page_of_the_list_does_not_load_all_pauses()
+    {
+        const int Count = 4_000, NameLength = 250;
+        var tenant = _cluster.Tenant;
+        foreach (var some in Enumerable.Range(0, Count).Chunk(200))
+            await Task.WhenAll(some.Select(i => tenant.PutAsync("~paused/{" + $"{i}".PadLeft(NameLength, '0') + "}", "1").AsTask()));
+        // The simulation has one thread.
+        var before = GC.GetAllocatedBytesForCurrentThread();
+        Assert.Single((await tenant.Client.ListQueuesAsync(null, 1, default, default)).Queues);
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 1, 2 * Count * NameLength);
+    }
+
+    [ApiFact]
     public async Task A_new_message_reaches_neither_a_waiting_worker_nor_a_later_one()
     {
         var queue = Queue;

@@ -1,6 +1,7 @@
 using RaftKv.Engine;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Collections;
+using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
@@ -54,6 +55,26 @@ public sealed class QueueRetryTests
         Assert.IsType<WrongValueException>(result.Failures["broken"]);
         foreach (var tenant in served)
             Assert.Equal(["other 0 1", "q 1 0"], await tenant.ListQueuesAsync().Select(q => $"{q.Name} {q.Ready} {q.Dead}").ToListAsync());
+    }
+
+    [Fact]
+    public async Task A_slow_tenant_fails_within_the_time_of_a_page_and_does_not_stop_the_others()
+    {
+        const int Count = 12_000;
+        await using var cluster = await TestCluster.StartAsync();
+        var tenants = cluster.Nodes[0].Node.Tenants;
+        var slow = (await tenants.CreateAsync("slow")).Queue("q");
+        await Task.WhenAll(Enumerable.Range(0, Count).Select(_ => slow.DeadLetters.EnqueueAsync("m").AsTask()));
+        await tenants.AlterAsync("slow", settings => settings with { MaxOperationsPerSecond = 1 });
+        await (await tenants.CreateAsync("z")).Queue("q").DeadLetters.EnqueueAsync("m");
+
+        var began = Ambient.Time.GetTimestamp();
+        var (result, _) = await tenants.RetryDeadLettersAsync("q", "", TimeSpan.FromSeconds(5), default);
+        Assert.InRange(Ambient.Time.GetElapsedTime(began).TotalSeconds, 9.9, 11);
+        Assert.Equal("slow", Assert.Single(result.Failures).Key);
+        Assert.InRange(result.Count, 2, Count);
+        Assert.Contains($"put {result.Count - 1} dead letters back", result.Failures["slow"].Message, StringComparison.Ordinal);
+        Assert.Equal(1, await tenants.Open("z").Queue("q").CountAsync());
     }
 
     [Fact]

@@ -5,6 +5,7 @@ using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Tenants;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Jobs;
 using Xunit;
@@ -20,6 +21,7 @@ public sealed class QueueTracingTests : IAsyncLifetime, IDisposable
     private readonly List<Activity> _spans = [];
     private readonly ActivityListener _listener;
     private ActivitySamplingResult _sampling = ActivitySamplingResult.AllDataAndRecorded;
+    private string? _ignoredSource;
     private JobHosts _hosts = null!;
 
     public QueueTracingTests()
@@ -27,8 +29,9 @@ public sealed class QueueTracingTests : IAsyncLifetime, IDisposable
         var thread = Thread.CurrentThread;
         _listener = new ActivityListener
         {
-            ShouldListenTo = source => source.Name == "RaftKv",
-            Sample = (ref _) => Thread.CurrentThread == thread ? _sampling : ActivitySamplingResult.None,
+            ShouldListenTo = source => source.Name is "RaftKv" or "RaftKv.Queues",
+            Sample = (ref options) =>
+                Thread.CurrentThread == thread && options.Source.Name != _ignoredSource ? _sampling : ActivitySamplingResult.None,
             ActivityStarted = span =>
             {
                 if (Thread.CurrentThread == thread)
@@ -120,6 +123,23 @@ public sealed class QueueTracingTests : IAsyncLifetime, IDisposable
         var send = _spans.First(span => span.OperationName == "send orders");
         Assert.Equal((null, send.SpanId, "own", default), (plain.EnqueueId, plain.TraceContext.SpanId, named.EnqueueId, named.TraceContext));
         Assert.Equal([1, 0], _spans.Where(span => span.OperationName == "receive orders").Select(span => span.Links.Count()));
+    }
+
+    [ApiFact]
+    public async Task An_application_that_traces_only_its_calls_stores_no_context_and_gets_no_spans_of_messages()
+    {
+        _ignoredSource = "RaftKv.Queues";
+        var tenant = await _hosts.Cluster.Api().Tenants.CreateAsync("full", new TenantSettings { MaxKeys = 1 });
+        var queue = tenant.Queue("q");
+        await InRequestAsync(async () =>
+        {
+            await queue.EnqueueAsync("a");
+            await tenant.TransactAsync(tx => queue.In(tx).EnqueueAsync("b").AsTask());
+        });
+        Assert.Equal([0, 0], (await queue.Stored.BrowseAsync(null, 10, 0, default)).Messages.Select(message => message.State.Id.Length));
+        await InRequestAsync(async () => await (await queue.DequeueAsync()).CompleteAsync());
+        Assert.NotEmpty(_spans);
+        Assert.All(_spans, span => Assert.Null(span.GetTagItem("messaging.system")));
     }
 
     [Fact]

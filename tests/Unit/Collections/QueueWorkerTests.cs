@@ -229,14 +229,18 @@ public sealed class QueueWorkerTests : IAsyncLifetime, IDisposable
     {
         _executor.Holds = operation => CommandEnvelope.Kind(operation.Command.Span) is CommandKind.QueuePeek or CommandKind.QueuePoll;
         var (processing, start) = (Queue.ProcessAsync(BeginAsync, 1, _stop.Token), _clock.GetTimestamp());
+        // Each round reads the pause and the queue together.
+        Fail(await NextHeldAsync());
         Fail(await NextHeldAsync());
         Assert.Contains("no leader", (await NextEventAsync(44)).Text, StringComparison.Ordinal);
         Fail(await NextHeldAsync());
-        var third = await NextHeldAsync();
+        Fail(await NextHeldAsync());
+        var (pause, queue) = (await NextHeldAsync(), await NextHeldAsync());
         Assert.True(_log.Drain().Count == 0 || _clock.GetElapsedTime(start) >= TimeSpan.FromMinutes(1));
         await _clock.AdvanceAsync(TimeSpan.FromMinutes(1));
         _executor.Holds = null;
-        Fail(third);
+        Fail(pause);
+        Fail(queue);
         await NextEventAsync(44);
         await StopAsync(processing);
     }
