@@ -2,6 +2,7 @@ using System.Text.Json.Serialization.Metadata;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Hosting.Indexes;
+using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting.Tenants;
 
@@ -44,12 +45,13 @@ public sealed partial class TenantDirectory
     private async Task KeepAsync(DeclaredSet set)
     {
         await Parts.Clients.Restored.WaitAsync(set.Stopping).ConfigureAwait(false);
-        await new SchemaKeeper(set, Context, name => Open(name).Client).RunAsync(Follow(set.Keys.Definitions, isPrefix: false, set.Stopping))
+        var feed = Follow(set.Keys.Definitions, isPrefix: false, set.Stopping);
+        await new SchemaKeeper(set, Context, name => Open(name).Client).RunAsync(async () => (await feed().ConfigureAwait(false)).Names)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <summary>Returns a function that waits briefly for the next tenants in which a key may have changed. It begins with all tenants.</summary>
-    private Func<Task<IReadOnlyList<string>>> Follow(byte[] key, bool isPrefix, CancellationToken stop)
+    private Func<Task<ChangedTenants>> Follow(byte[] key, bool isPrefix, CancellationToken stop)
     {
         var (position, isAdministrator, hasListedOwn) = (0L, OwnTenant is null, false);
         return async () =>
@@ -59,11 +61,12 @@ public sealed partial class TenantDirectory
                 if (hasListedOwn)
                     await Context.Clock.DelayAsync(OwnTenantInterval, stop).ConfigureAwait(false);
                 (isAdministrator, hasListedOwn) = (await IsAdministratorAsync(stop).ConfigureAwait(false), true);
-                return [OwnTenant!];
+                return new([OwnTenant!], position, null);
             }
 
-            (var names, position, _) = await Parts.Feeds.ReadAsync(key, position, stop, isPrefix).ConfigureAwait(false);
-            return names;
+            var changed = await Parts.Feeds.ReadAsync(key, position, stop, isPrefix).ConfigureAwait(false);
+            position = changed.Position;
+            return changed;
         };
     }
 

@@ -151,7 +151,7 @@ internal static class LayerRules
         ("src/Hosting/Locks/Medallion", [$"{Hosting}/Api", $"{Hosting}/Requests", $"{Hosting}/Locks"]),
         ("src/Hosting/Transactions", [.. Client, $"{Hosting}/Locks"]),
         ("src/Hosting/Indexes", [.. Client, $"{Hosting}/Transactions"]),
-        ("src/Hosting/Indexes/Delivery", [.. Client, $"{Hosting}/Locks", $"{Hosting}/Transactions", $"{Hosting}/Indexes"]),
+        ("src/Hosting/Indexes/Delivery", [.. Client, $"{Hosting}/Watches", $"{Hosting}/Locks", $"{Hosting}/Transactions", $"{Hosting}/Indexes"]),
         ("src/Hosting/Collections", [.. Client, $"{Hosting}/Watches", $"{Hosting}/Transactions"]),
         ("src/Hosting/Catalogue", [.. Client, $"{Hosting}/Watches", $"{Hosting}/Transactions"]),
         ("src/Hosting/Audit", [.. Client, $"{Hosting}/Catalogue"]),

@@ -259,12 +259,117 @@ public class SubscriptionTests
         await Assert.ThrowsAsync<QuotaExceededException>(async () => await t.People.PutAsync("new", new Person(null)));
     }
 
+    [Theory]
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    [InlineData(false, true)]
+    public async Task Subscribers_with_a_tenants_token_work_off_a_backlog_that_fills_the_tenant(bool limitsBytes, bool needsResend)
+    {
+        await using var t = await IndexedTenant.StartAsync(records: 20, hasIndexes: false);
+        await (await SubscribeAsync(t)).DisposeAsync();
+        await t.Node.Tenants.AlterAsync(Acme, settings => limitsBytes ? settings with { MaxBytes = 1_200 } : settings with { MaxKeys = 30 });
+        await PassAsync(2);
+        for (var i = 0; i < 20; i++)
+            await t.People.PutAsync($"{i:D3}", new Person("new"));
+        await Assert.ThrowsAsync<QuotaExceededException>(async () => await t.Tenant.PutAsync("more", ""));
+        if (needsResend)
+            await t.People.ResendAsync(Receiver.Name);
+
+        // With slow batches, two instances without the lock could end each other's turns for ever.
+        await using var receiver = new Receiver { Before = _ => PassAsync(3) };
+        var token = await t.Node.Tenants.CreateTokenAsync(Acme);
+        for (var i = 0; i < 2; i++)
+            receiver.Subscribe(t.Cluster.CreateClient(o => (o.Tenant, o.Token) = (Acme, token)).Tenants);
+        await PassAsync(30);
+        Assert.Equal(0, Assert.Single(await t.People.ListSubscriptionsAsync()).Backlog);
+        await receiver.AssertEqualAsync(t.Tenant);
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(4)]
+    public async Task A_full_tenant_changes_an_indexed_value(int partitions)
+    {
+        await using var t = await IndexedTenant.StartAsync(partitions, records: 20);
+        await using var receiver = await SubscribeAsync(t);
+        await PassAsync(5);
+        var keys = await t.Tenant.CountAsync(KeyRange.All);
+        await t.Node.Tenants.AlterAsync(Acme, settings => settings with { MaxKeys = keys * 3 / 4 });
+        await PassAsync(2);
+        for (var i = 0; i < 5; i++)
+            await t.People.PutAsync($"{i:D3}", new Person($"{i}@x", 100 + i));
+        await receiver.AssertEqualAsync(t.Tenant);
+        await Assert.ThrowsAsync<QuotaExceededException>(async () => await t.People.PutAsync("new", new Person("new")));
+    }
+
+    [Fact]
+    public async Task A_subscriber_that_cannot_begin_a_turn_lags()
+    {
+        await using var t = await IndexedTenant.StartAsync(records: 5, hasIndexes: false);
+        await t.Node.Tenants.AlterAsync(Acme, settings => settings with { MaxKeys = 5 });
+        await PassAsync(2);
+        await using var receiver = new Receiver();
+        var token = await t.Node.Tenants.CreateTokenAsync(Acme);
+        var tenants = t.Cluster.CreateClient(o => (o.Tenant, o.Token) = (Acme, token)).Tenants;
+        receiver.Subscribe(tenants, new() { MaxLag = TimeSpan.FromSeconds(10) });
+        await PassAsync(20);
+        Assert.Contains("lag of subscription copy", tenants.Open(Acme).Client.Context.Problems.List().Select(problem => problem.Service));
+    }
+
+    [Fact]
+    public async Task The_neighbour_of_a_refused_record_is_delivered_while_the_tenant_is_busy()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await using var receiver = await SubscribeAsync(t, new() { MaxBatchSize = 8 });
+        receiver.Before = RefuseNegativeAge;
+        await PutManyAsync(t, 0);
+        await t.Tenant.TransactAsync(async tx => await t.People.In(tx).PutAsync("a", new("a")) && await t.People.In(tx).PutAsync("b", new("b", -1)));
+        for (var round = 1; round <= 50; round++)
+            await PutManyAsync(t, round);
+        Assert.NotNull(receiver.Find("a"));
+    }
+
+    [Fact]
+    public async Task A_resend_that_waits_at_a_refused_record_lets_the_changes_pass()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await t.People.PutAsync("a", new Person("a", -1));
+        await using var receiver = new Receiver { Before = RefuseNegativeAge };
+        receiver.Subscribe(t.Node.Tenants, new() { MaxBatchSize = 8, MaxRetryDelay = TimeSpan.FromSeconds(1) });
+        await PassAsync(10);
+        await PutManyAsync(t, 1);
+        await PassAsync(2);
+        Assert.True(await t.People.ListSubscriptionsAsync() is [{ Backlog: 0, IsResending: true }]);
+        await t.People.DeleteAsync("a");
+        await receiver.AssertEqualAsync(t.Tenant);
+    }
+
+    [Fact]
+    public async Task A_rollback_of_the_default_tenant_to_before_its_first_record_is_delivered()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        await using var receiver = new Receiver();
+        receiver.Subscribe(cluster.Leader.Node.Tenants);
+        await cluster.Tenant.PutAsync("other", "");
+        using var backup = new MemoryStream();
+        await cluster.Leader.Node.BackupAsync(backup);
+        await PeopleOf(cluster.Tenant).PutAsync("lost", new Person("lost"));
+        await receiver.AssertEqualAsync(cluster.Tenant);
+        backup.Position = 0;
+        await cluster.Leader.Node.RestoreAsync(backup, new() { Tenants = ["default"], Replace = true });
+        await PassAsync(10);
+        Assert.Null(receiver.Find("lost", "default"));
+        Assert.Equal(1, await cluster.Tenant.CountAsync(KeyRange.All));
+        await PeopleOf(cluster.Tenant).PutAsync("new", new Person("new"));
+        await receiver.AssertEqualAsync(cluster.Tenant);
+    }
+
     [Fact]
     public async Task A_refused_record_holds_up_no_other_record_or_tenant()
     {
         await using var t = await IndexedTenant.StartAsync();
         await using var receiver = await SubscribeAsync(t);
-        receiver.Before = batch => batch.Records.Any(record => record.Value.Age < 0) ? throw new FormatException() : Task.CompletedTask;
+        receiver.Before = RefuseNegativeAge;
         await Task.WhenAll(Enumerable.Range(-1, 9).Select(i => t.People.PutAsync($"{i}", new Person(null, i)).AsTask()));
         var other = await t.Node.Tenants.CreateAsync("other");
         await PeopleOf(other).PutAsync("a", new Person("a"));
@@ -332,10 +437,17 @@ public class SubscriptionTests
 
     private static Task PassAsync(double seconds) => Wait.SimulatedAsync(TimeSpan.FromSeconds(seconds), default);
 
-    private static async Task<Receiver> SubscribeAsync(IndexedTenant t)
+    private static Task RefuseNegativeAge(RecordBatch<Person> batch) =>
+        batch.Records.Any(record => record.Value.Age < 0) ? throw new FormatException() : Task.CompletedTask;
+
+    /// <summary>Changes 30 records, and takes at least 100 ms.</summary>
+    private static Task PutManyAsync(IndexedTenant t, int age) =>
+        Task.WhenAll([PassAsync(0.1), .. Enumerable.Range(0, 30).Select(i => t.People.PutAsync($"c{i}", new Person(null, age)).AsTask())]);
+
+    private static async Task<Receiver> SubscribeAsync(IndexedTenant t, SubscriptionOptions? options = null)
     {
         var receiver = new Receiver();
-        receiver.Subscribe(t.Node.Tenants);
+        receiver.Subscribe(t.Node.Tenants, options);
         await receiver.AssertEqualAsync(t.Tenant);
         return receiver;
     }

@@ -14,6 +14,7 @@ internal sealed class TransactionQuota(CommandContext context)
 
     private readonly List<Part> _parts = [];
     private PartitionGrowth _before;
+    private PartitionGrowth? _beforeWaived;
     private uint? _overdrawnAt;
 
     /// <summary>True if a write of the entry was admitted beyond a quota.</summary>
@@ -36,16 +37,21 @@ internal sealed class TransactionQuota(CommandContext context)
         return true;
     }
 
+    public void BeginCommand(CommandKind kind) =>
+        _beforeWaived = kind == CommandKind.PutBeyondQuota ? context.Quota.ReadCounters(context.Partition) : null;
+
     public void EndCommand(uint number)
     {
+        // A put that no quota refuses counts as made before the batch, so it cannot fail the other writes.
+        if (_beforeWaived is { } before)
+            _before = Subtract(context.Quota.ReadCounters(context.Partition), Subtract(before, _before));
         if (context.Quota.HasOverdraft)
             _overdrawnAt ??= number;
     }
 
     public void EndBatch(int number)
     {
-        var after = context.Quota.ReadCounters(context.Partition);
-        var growth = new PartitionGrowth(after.Partition, after.Keys - _before.Keys, after.Bytes - _before.Bytes, after.Elements - _before.Elements);
+        var growth = Subtract(context.Quota.ReadCounters(context.Partition), _before);
         _parts.Add(new Part(context.Partition, growth, number, _overdrawnAt));
         HasOverdraft |= _overdrawnAt is not null;
         context.Quota.IsDeferred = context.Quota.HasOverdraft = false;
@@ -82,6 +88,9 @@ internal sealed class TransactionQuota(CommandContext context)
 
         return refused;
     }
+
+    private static PartitionGrowth Subtract(PartitionGrowth after, PartitionGrowth before) =>
+        new(after.Partition, after.Keys - before.Keys, after.Bytes - before.Bytes, after.Elements - before.Elements);
 
     private static long ExcessOf(long used, long share) => used <= share ? 0 : Math.Max(0, used - share - share);
 

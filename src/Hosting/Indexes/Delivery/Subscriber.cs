@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting.Indexes;
 
@@ -29,6 +30,9 @@ internal sealed partial class Subscriber(
 
     private readonly Dictionary<string, (TenantDelivery Delivery, Task Run)> _active = [];
 
+    // Timestamp since which each feed may have missed changes. Guarded by the lock of _active.
+    private readonly Dictionary<Func<Task<ChangedTenants>>, long> _failingFeeds = [];
+
     public string Name => name;
 
     public SubscriptionOptions Options => options;
@@ -43,10 +47,13 @@ internal sealed partial class Subscriber(
     /// <summary>True if the default tenant was last seen empty. A restore into it keeps the revisions and the ids of tenant and cluster.</summary>
     public bool WasDefaultEmpty { get; set; }
 
+    /// <summary>Last version that was read in the default tenant; null if the receiver has no records of that tenant, as far as is known.</summary>
+    public long? DefaultVersion { get; set; }
+
     /// <summary>Runs until the token fires, and then waits for the handlers. Call it once.</summary>
     /// <param name="feeds">Each waits briefly for the next tenants that may have work. Its first calls return all tenants.</param>
     /// <param name="stop">Ends the task without an exception.</param>
-    public async Task RunAsync(IEnumerable<Func<Task<IReadOnlyList<string>>>> feeds, CancellationToken stop)
+    public async Task RunAsync(IEnumerable<Func<Task<ChangedTenants>>> feeds, CancellationToken stop)
     {
         context.Metrics?.SubscriptionLags[this] = (name, () => FindFurthest().Lag);
         await Task.WhenAll([WatchLagAsync(stop), .. feeds.Select(feed => FollowAsync(feed, stop))]).ConfigureAwait(false);
@@ -85,10 +92,15 @@ internal sealed partial class Subscriber(
     [LoggerMessage(621, LogLevel.Warning, "subscription {name} lags: {reason}")]
     private static partial void LogLag(ILogger logger, string name, string reason);
 
+    /// <summary>The tenant is null for a failing feed, which can hide the changes of any tenant.</summary>
     private (string? Tenant, TimeSpan Lag) FindFurthest()
     {
         lock (_active)
-            return _active.Select(static pair => (Tenant: (string?)pair.Key, pair.Value.Delivery.Lag)).DefaultIfEmpty().MaxBy(static t => t.Lag);
+        {
+            return _active.Select(static pair => (Tenant: (string?)pair.Key, pair.Value.Delivery.Lag))
+                .Concat(_failingFeeds.Values.Select(since => (Tenant: default(string), Lag: Clock.GetElapsedTime(since))))
+                .DefaultIfEmpty().MaxBy(static t => t.Lag);
+        }
     }
 
     private async Task WatchLagAsync(CancellationToken stop)
@@ -96,20 +108,22 @@ internal sealed partial class Subscriber(
         while (!stop.IsCancellationRequested)
         {
             if (FindFurthest() is var (tenant, lag) && lag > options.MaxLag
-                && $"tenant {tenant} is {(long)lag.TotalSeconds} s behind" is var reason
+                && $"{(tenant is null ? "the watch of the tenants" : $"tenant {tenant}")} is {(long)lag.TotalSeconds} s behind" is var reason
                 && context.Problems.Report($"lag of subscription {name}", reason, Tick))
                 LogLag(context.Logger, name, reason);
             await Clock.DelayAsync(Tick, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
-    private async Task FollowAsync(Func<Task<IReadOnlyList<string>>> feed, CancellationToken stop)
+    private async Task FollowAsync(Func<Task<ChangedTenants>> feed, CancellationToken stop)
     {
         while (!stop.IsCancellationRequested)
         {
             try
             {
-                foreach (var tenants in (await feed().ConfigureAwait(false)).Chunk(Burst))
+                var changed = await feed().ConfigureAwait(false);
+                NoteFeed(feed, changed.Problem is { } problem ? new UnavailableException(UnavailableCause.Other, problem) : null);
+                foreach (var tenants in changed.Names.Chunk(Burst))
                 {
                     // Thousands of reads at once would overload the node.
                     if (tenants.Count(tenant => Notify(tenant, stop)) > Burst / 2)
@@ -119,10 +133,24 @@ internal sealed partial class Subscriber(
             catch (Exception e) when (e.IsObstacle() || stop.IsCancellationRequested)
             {
                 if (!stop.IsCancellationRequested)
-                    Report(null, e, Tick);
+                    NoteFeed(feed, e);
                 await Clock.DelayAsync(Tick, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
+    }
+
+    private void NoteFeed(Func<Task<ChangedTenants>> feed, Exception? failure)
+    {
+        lock (_active)
+        {
+            if (failure is null)
+                _failingFeeds.Remove(feed);
+            else
+                _failingFeeds.TryAdd(feed, Clock.GetTimestamp());
+        }
+
+        if (failure is not null)
+            Report(null, failure, Tick);
     }
 
     /// <summary>Returns true if the tenant was idle.</summary>

@@ -20,7 +20,7 @@ internal sealed record SubscriptionView(bool IsDefined, ulong? Anchor, Subscript
 /// <remarks>Invariant: a mark is deleted only if its record was not written after the mark was read (<c>SubscriptionTests</c>).</remarks>
 internal sealed class SubscriptionStore(RecordStore store, string name, CancellationToken cancellationToken)
 {
-    private const int MaxBatchBytes = 4 << 20;
+    private const int MaxBatchBytes = 4 << 20, MaxDiscardedMarks = 500;
 
     private readonly IndexSteps _steps = new(store, cancellationToken);
     private readonly SubscriptionKeys _keys = store.Keys.SubscriptionOf(name);
@@ -36,10 +36,13 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
         _steps.RetryAsync(async () => ToView(await Client.GetManyAsync(ViewKeys, default, cancellationToken).ConfigureAwait(false)));
 
     /// <summary>Takes over from all earlier turns, and begins a resend if one is needed. Returns null if the subscription is gone.</summary>
-    public async Task<SubscriptionView?> BeginTurnAsync()
+    /// <param name="shouldYield">Gets the stored version. If it returns true, no turn begins, and the result is null.</param>
+    public async Task<SubscriptionView?> BeginTurnAsync(Func<long, bool>? shouldYield = null)
     {
         while (await ReadAsync().ConfigureAwait(false) is { IsDefined: true } view)
         {
+            if (view.State is { } last && shouldYield?.Invoke(last.Version) == true)
+                break;
             if (view.Anchor is not { } anchor)
             {
                 await TryPutAsync(view, _keys.Anchor, Encoding.UTF8.GetBytes(Origin)).ConfigureAwait(false);
@@ -53,6 +56,21 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
         }
 
         return null;
+    }
+
+    /// <summary>Deletes the marks if a resend has yet to begin, because that resend covers their records.</summary>
+    public async Task DiscardCoveredMarksAsync()
+    {
+        string? continuation = null;
+        do
+        {
+            var marks = await ReadMarksAsync(MaxDiscardedMarks, continuation).ConfigureAwait(false);
+            if (!(await ReadAsync().ConfigureAwait(false)).NeedsResend)
+                return;
+            await DeleteMarksAsync(marks.Items).ConfigureAwait(false);
+            continuation = marks.Continuation;
+        }
+        while (continuation is not null);
     }
 
     /// <summary>Returns the new view; null if the stored one has changed.</summary>

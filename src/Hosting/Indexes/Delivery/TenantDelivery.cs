@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Buffers;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Requests;
 
@@ -16,17 +17,26 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
     /// <summary>Time for which the next batch collects changes, and for which an idle turn keeps its lock.</summary>
     private static readonly TimeSpan CollectTime = TimeSpan.FromMilliseconds(50), IdleTime = TimeSpan.FromSeconds(2);
 
-    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(250);
-    private static readonly LockOptions TurnLock = new() { TimeToLive = TimeSpan.FromSeconds(10), IsBeyondQuota = true };
+    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(250), LockTime = TimeSpan.FromSeconds(10);
+    private static readonly LockOptions TurnLock = new() { TimeToLive = LockTime, IsBeyondQuota = true };
 
     private readonly Backoff _pauses = new(FirstPause, subscriber.Options.MaxRetryDelay);
     private volatile TaskCompletionSource _change = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile RecordStore? _store;
 
-    // A pass walks over all marks. It goes on behind a failed batch, and the batches shrink, so one refused record holds up no others.
+    // Marks whose records have failed alone. The batches of a pass leave them out, and they are repeated after the pass.
+    private readonly OrderedDictionary<byte[], KeyEntry> _refused = new(BytesComparer.Instance);
+
+    // Place and batch size of the pass, which walks over all marks.
     private string? _continuation;
-    private bool _hasPassFailed;
     private int _size = subscriber.Options.MaxBatchSize;
+
+    // The walk of a resend.
+    private int _pageSize = subscriber.Options.MaxBatchSize;
+    private bool _hasPageFailed;
+
+    // Version of this delivery's latest turn.
+    private long _version;
 
     // Date of the oldest change that this instance knows as undelivered.
     private long _behindSince = NotBehind;
@@ -67,6 +77,8 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
 #pragma warning restore CA1031
             {
                 pause = _pauses.Next();
+                if (_store is { } store)
+                    NoteBehind(store.Client.WallNow);
                 // A single failure is usual at a change of leader or a restore.
                 if (!stop.IsCancellationRequested && (pause > FirstPause || !(e.IsObstacle() || e is OperationCanceledException)))
                     subscriber.Report(tenant, e, pause);
@@ -94,14 +106,25 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
         var stored = new SubscriptionStore(store, subscriber.Name, stop);
         try
         {
+            // A turn that begins after the following reads has at least this version.
+            var now = store.Client.WallNow * TimeSpan.MicrosecondsPerMillisecond;
             var (view, isDefault) = (await stored.ReadAsync().ConfigureAwait(false), tenant == TenantRecord.Default);
             // A restore needs the default tenant empty.
             if (isDefault && !view.IsDefined && store.Cached?.Entry is null && await store.IsEmptyAsync(stop).ConfigureAwait(false))
             {
                 subscriber.WasDefaultEmpty = true;
+                if (subscriber.DefaultVersion is { } last)
+                {
+                    var version = Math.Max(last + 1, now);
+                    await HandleAsync(() => Task.FromResult(new RawBatch([], [], version, version)), stop).ConfigureAwait(false);
+                    subscriber.DefaultVersion = null;
+                }
+
                 return false;
             }
 
+            if (isDefault)
+                subscriber.DefaultVersion = Math.Max(view.State?.Version ?? 0, subscriber.DefaultVersion ?? 0);
             if (!view.IsDefined || (isDefault && subscriber.WasDefaultEmpty))
             {
                 await store.ResendAsync(subscriber.Name, adds: true, stop).ConfigureAwait(false);
@@ -110,8 +133,10 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
                 return true;
             }
 
-            return view.NeedsResend || view.State!.ResendVersion is not null
-                || (await stored.ReadMarksAsync(1, null).ConfigureAwait(false)).Items.Count > 0;
+            var marks = (await stored.ReadMarksAsync(1, null).ConfigureAwait(false)).Items;
+            if (marks.Count > 0)
+                NoteBehind(SubscriptionKeys.DateOf(marks[0].Entry));
+            return marks.Count > 0 || view.NeedsResend || view.State!.ResendVersion is not null;
         }
         catch (RaftKvException e) when (Obstacles.Of(e) == Obstacle.NoTenant)
         {
@@ -123,29 +148,62 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
     private async Task<bool> TryTakeTurnAsync(CancellationToken stop)
     {
         var store = _store!;
-        if (await store.Client.TryLockAsync(store.Keys.SubscriptionOf(subscriber.Name).Lock, TurnLock, stop).ConfigureAwait(false) is not { } held)
+        HeldLock? held;
+        try
+        {
+            held = await store.Client.TryLockAsync(store.Keys.SubscriptionOf(subscriber.Name).Lock, TurnLock, stop).ConfigureAwait(false);
+        }
+        catch (RaftKvException e) when (Obstacles.Of(e) == Obstacle.Full)
+        {
+            // A tenant's access token gets no lock beyond the quota, and only a turn deletes the marks that fill the tenant.
+            return await TryDeliverAsync(hasLock: false, stop).ConfigureAwait(false);
+        }
+
+        if (held is null)
             return false;
         await using (held.ConfigureAwait(false))
         {
             using var turn = CancellationTokenSource.CreateLinkedTokenSource(stop, held.Lost);
-            var stored = new SubscriptionStore(store, subscriber.Name, turn.Token);
-            var view = await stored.BeginTurnAsync().ConfigureAwait(false);
-            while (view is not null)
-            {
-                ForgetChange();
-                if (view.State!.ResendVersion is { } resend)
-                    NoteBehind(resend / TimeSpan.MicrosecondsPerMillisecond);
-                if (await SendMarkedAsync(stored, view, turn.Token).ConfigureAwait(false) is not { } count)
-                    break;
-                if (view.State.ResendVersion is not null)
-                    view = await SendPageAsync(stored, view, turn.Token).ConfigureAwait(false);
-                else if (_continuation is null && !await AwaitNextPassAsync(isIdle: count == 0, turn.Token).ConfigureAwait(false))
-                    break;
-            }
+            return await TryDeliverAsync(hasLock: true, turn.Token).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Runs a turn. Without the lock, it has one round, and its version keeps the other instances away for the time of a lock.</summary>
+    private async Task<bool> TryDeliverAsync(bool hasLock, CancellationToken turn)
+    {
+        var stored = new SubscriptionStore(_store!, subscriber.Name, turn);
+        SubscriptionView? view;
+        try
+        {
+            view = await stored.BeginTurnAsync(hasLock ? null : IsRecentTurnOfOther).ConfigureAwait(false);
+        }
+        catch (RaftKvException e) when (Obstacles.Of(e) == Obstacle.Full)
+        {
+            await stored.DiscardCoveredMarksAsync().ConfigureAwait(false);
+            throw;
         }
 
+        if (view is null)
+            return hasLock;
+        _version = view.State!.Version;
+        do
+        {
+            ForgetChange();
+            if (view.State!.ResendVersion is { } resend)
+                NoteBehind(resend / TimeSpan.MicrosecondsPerMillisecond);
+            if (await SendMarkedAsync(stored, view, turn).ConfigureAwait(false) is not { } count)
+                break;
+            if (view.State.ResendVersion is not null && (!_hasPageFailed || _continuation is null))
+                view = await SendPageAsync(stored, view, turn).ConfigureAwait(false);
+            else if (_continuation is null && !await AwaitNextPassAsync(isIdle: count == 0, turn).ConfigureAwait(false))
+                break;
+        }
+        while (view is not null && hasLock);
         return true;
     }
+
+    private bool IsRecentTurnOfOther(long version) =>
+        version != _version && Math.Abs(_store!.Client.WallNow - (version / TimeSpan.MicrosecondsPerMillisecond)) < LockTime.TotalMilliseconds;
 
     /// <summary>Returns false if no change has come.</summary>
     private async Task<bool> AwaitNextPassAsync(bool isIdle, CancellationToken turn)
@@ -164,55 +222,99 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
     private async Task<int?> SendMarkedAsync(SubscriptionStore stored, SubscriptionView view, CancellationToken turn)
     {
         var (marks, isWholePass) = (await stored.ReadMarksAsync(_size, _continuation).ConfigureAwait(false), _continuation is null);
-        var hasFailed = _hasPassFailed && !isWholePass;
-        (_continuation, _hasPassFailed) = (marks.Continuation, true);
-        if (marks.Items.Count > 0)
+        KeyEntry[] batch = [.. marks.Items.Where(mark => !_refused.ContainsKey(mark.Key.ToArray()))];
+        try
         {
-            NoteBehind(marks.Items.Min(mark => SubscriptionKeys.DateOf(mark.Entry)));
-            await HandleAsync(marks.Items.Count, () => stored.ReadMarkedAsync(marks.Items, view.State!.Version), turn).ConfigureAwait(false);
+            await HandleMarkedAsync(stored, batch, turn).ConfigureAwait(false);
+        }
+        catch when (batch.Length > 1)
+        {
+            // The search for a refused record holds up the pass, so its pauses stay short.
+            _size = batch.Length / 2;
+            _pauses.Reset();
+            throw;
+        }
+        catch when (batch.Length == 1)
+        {
+            (_refused[batch[0].Key.ToArray()], _continuation, _size) = (batch[0], marks.Continuation, 1);
+            throw;
         }
 
-        // The receiver ignores this batch if it has got one of a later turn, so the marks must stay then.
-        if (await stored.ReadAsync().ConfigureAwait(false) != view)
+        (_continuation, _size) = (marks.Continuation, Double(_size));
+        if (!await TryConfirmAsync(stored, view, batch).ConfigureAwait(false))
             return null;
-        await stored.DeleteMarksAsync(marks.Items).ConfigureAwait(false);
-        _hasPassFailed = hasFailed;
-        if (_continuation is null && !hasFailed && view.State!.ResendVersion is null)
+        while (_continuation is null && _refused.Count > 0)
+        {
+            // A record that fails again goes to the end, so that each gets its repetition.
+            var (key, mark) = _refused.GetAt(0);
+            _refused.RemoveAt(0);
+            _refused.Add(key, mark);
+            await HandleMarkedAsync(stored, [mark], turn).ConfigureAwait(false);
+            _refused.Remove(key);
+            if (!await TryConfirmAsync(stored, view, [mark]).ConfigureAwait(false))
+                return null;
+        }
+
+        if (_continuation is null && view.State!.ResendVersion is null)
             Volatile.Write(ref _behindSince, NotBehind);
         // Only a pass from the first mark on shows that there is none.
         return isWholePass ? marks.Items.Count : Math.Max(marks.Items.Count, 1);
     }
 
+    private Task HandleMarkedAsync(SubscriptionStore stored, KeyEntry[] marks, CancellationToken turn)
+    {
+        if (marks.Length == 0)
+            return Task.CompletedTask;
+        NoteBehind(marks.Min(mark => SubscriptionKeys.DateOf(mark.Entry)));
+        return HandleAsync(() => stored.ReadMarkedAsync(marks, _version), turn);
+    }
+
+    /// <summary>Deletes the marks of a handled batch. Returns false if the turn is over.</summary>
+    private static async Task<bool> TryConfirmAsync(SubscriptionStore stored, SubscriptionView view, KeyEntry[] marks)
+    {
+        // The receiver ignores this batch if it has got one of a later turn, so the marks must stay then.
+        if (await stored.ReadAsync().ConfigureAwait(false) != view)
+            return false;
+        await stored.DeleteMarksAsync(marks).ConfigureAwait(false);
+        return true;
+    }
+
+    private int Double(int size) => (int)Math.Min(2L * size, subscriber.Options.MaxBatchSize);
+
     /// <summary>Delivers the next page of a resend. Returns the new view; null if the turn is over.</summary>
     private async Task<SubscriptionView?> SendPageAsync(SubscriptionStore stored, SubscriptionView view, CancellationToken turn)
     {
         var (state, next) = (view.State!, default(string));
-        await HandleAsync(_size, ReadAsync, turn).ConfigureAwait(false);
+        try
+        {
+            await HandleAsync(ReadAsync, turn).ConfigureAwait(false);
+        }
+        catch
+        {
+            (_pageSize, _hasPageFailed) = (Math.Max(_pageSize / 2, 1), true);
+            throw;
+        }
+
+        (_pageSize, _hasPageFailed) = (Double(_pageSize), false);
         return await stored.TryStoreAsync(view, state with { Continuation = next, ResendVersion = next is null ? null : state.ResendVersion })
             .ConfigureAwait(false);
 
         async Task<RawBatch> ReadAsync()
         {
-            var page = await stored.ReadRecordsAsync(_size, state.Continuation).ConfigureAwait(false);
+            var page = await stored.ReadRecordsAsync(_pageSize, state.Continuation).ConfigureAwait(false);
             next = page.Continuation;
             return new(page.Items, [], state.Version, next is null ? state.ResendVersion : null);
         }
     }
 
     /// <summary>Reads the records only when the batch has a slot, so waiting tenants hold none in memory.</summary>
-    private async Task HandleAsync(int count, Func<Task<RawBatch>> read, CancellationToken turn)
+    private async Task HandleAsync(Func<Task<RawBatch>> read, CancellationToken turn)
     {
         await subscriber.Slots.WaitAsync(turn).ConfigureAwait(false);
         try
         {
             await subscriber.Handler(_store!, await read().ConfigureAwait(false), turn).ConfigureAwait(false);
-            _size = Math.Min(_size * 2, subscriber.Options.MaxBatchSize);
             _pauses.Reset();
-        }
-        catch
-        {
-            _size = Math.Max(count / 2, 1);
-            throw;
         }
         finally
         {

@@ -199,6 +199,7 @@ public readonly ref struct BatchCommand : ICommand<BatchCommand>
                 return;
             var own = context.Reply.Buffer.Length;
             context.Cause.BeginsCommand = IsShared && !context.Staged.IsActive;
+            quota?.BeginCommand(kind);
             var status = Run(context, kind, body);
             context.Cause.BeginsCommand = false;
             quota?.EndCommand(i);
