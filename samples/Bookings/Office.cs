@@ -55,6 +55,8 @@ internal sealed class Office(Tenant tenant)
     {
         if (string.IsNullOrWhiteSpace(wanted.Room) || wanted.End <= wanted.Start || wanted.End - wanted.Start > LongestBooking)
             return Invalid($"A booking needs a room, and an end at most {LongestBooking.TotalHours} hours after its start.");
+        if (wanted.Start < DateTimeOffset.UnixEpoch || wanted.End.Year >= DateTimeOffset.MaxValue.Year)
+            return Invalid("A booking must lie in the years 1970 to 9998.");
         return await tenant.TransactAsync(async tx =>
         {
             var bookings = _bookings.In(tx);

@@ -8,6 +8,8 @@ var builder = WebApplication.CreateSlimBuilder(args);
 builder.Logging.AddSimpleConsole(o => o.SingleLine = true).AddFilter("Microsoft.AspNetCore", LogLevel.Warning);
 builder.Services.ConfigureHttpJsonOptions(o => o.SerializerOptions.TypeInfoResolverChain.Add(BookingsJson.Default));
 builder.Services.AddRaftKvProblemDetails().AddHttpContextAccessor().AddLogins();
+// Otherwise malformed JSON is an exception, and so status 500, in the environment Development.
+builder.Services.Configure<RouteHandlerOptions>(o => o.ThrowOnBadRequest = false);
 builder.Configuration["RaftKv:DataDirectory"] ??= "raftkv-data";
 builder.Services.AddRaftKv(builder.Configuration.GetSection("RaftKv"));
 

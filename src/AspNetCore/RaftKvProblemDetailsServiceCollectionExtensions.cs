@@ -11,7 +11,7 @@ public static class RaftKvProblemDetailsServiceCollectionExtensions
     /// Answers RaftKv's exceptions with problem details (RFC 9457). The application must also call <c>app.UseExceptionHandler()</c>.
     /// </summary>
     /// <remarks>
-    /// <para>Status 504 means that a write may have taken effect. After 4xx or 503, the call that threw has changed nothing.
+    /// <para>Status 504 means that a call may have taken effect, also in part. After 4xx or 503, the call that threw has changed nothing.
     /// <c>Retry-After</c> is set if the failure passes by itself. No response contains the exception's message, which is logged.</para>
     /// <para>Defects of the application, and exceptions of other libraries, are left to other handlers. A handler that is registered earlier
     /// comes first. This method also calls <c>AddProblemDetails</c>, whose options apply.</para>

@@ -151,8 +151,8 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
             when (e is QuotaExceededException { Quota: not TenantQuota.Operations } or UnavailableException { Cause: UnavailableCause.NoMemory })
         {
             // The former value is out of date, and a repeated call cannot replace it. An earlier invalidation of a tag stays true.
-            if (TagOf(key) is null)
-                await tenant.DeleteAsync(encodedKey, cancellationToken: token).ConfigureAwait(false);
+            if (TagOf(key) is null && await tenant.DeleteAsync(encodedKey, cancellationToken: token).ConfigureAwait(false))
+                PartialEffect.Mark(e);
             throw;
         }
         finally

@@ -18,13 +18,18 @@ public static class RaftKvIdentityBuilderExtensions
     /// for lists and counts. A manager's failed result means that nothing was changed; an outage throws a <see cref="RaftKvException"/>.
     /// </remarks>
     /// <param name="builder">Result of <c>AddIdentityCore</c>, <c>AddIdentity</c> or <c>AddIdentityApiEndpoints</c>.</param>
-    /// <param name="users">Type of the users, from a <c>JsonSerializerContext</c>.</param>
+    /// <param name="users">Type of the users, from a <c>JsonSerializerContext</c>. Its options also apply to the roles.</param>
     /// <param name="tenant">Name of a tenant that <c>AddTenant</c> registers. Null for the default tenant.</param>
     /// <param name="configure">Declares further indexes and rewrites of the users.</param>
     /// <exception cref="ArgumentException">The builder has another type of users or roles, or the stores were added before.</exception>
     public static IdentityBuilder AddRaftKvStores<TUser>(
         this IdentityBuilder builder, JsonTypeInfo<TUser> users, string? tenant = null, Action<RecordSetBuilder<TUser>>? configure = null)
-        where TUser : RaftKvUser => builder.AddRaftKvStores(users, RoleJson.Default.RaftKvRole, tenant, configure);
+        where TUser : RaftKvUser
+    {
+        ArgumentNullException.ThrowIfNull(users);
+        // With the same options, a later type of roles from the users' context can read the stored roles.
+        return builder.AddRaftKvStores(users, new RoleJson(new(users.Options)).RaftKvRole, tenant, configure);
+    }
 
     /// <summary>Adds the stores for users and roles of your types. See the overload without roles.</summary>
     public static IdentityBuilder AddRaftKvStores<TUser, TRole>(

@@ -15,8 +15,11 @@ public class RaftKvRole : IdentityRole
     /// name inherits no members.
     /// </summary>
     public string? MembershipKey { get; set; }
+
+    /// <summary>Stored properties that this version of the type lacks. An update keeps them. Null if there are none.</summary>
+    [JsonExtensionData]
+    public IDictionary<string, JsonElement>? UnknownProperties { get; set; }
 }
 
-[JsonSourceGenerationOptions(JsonSerializerDefaults.Web)]
 [JsonSerializable(typeof(RaftKvRole))]
 internal sealed partial class RoleJson : JsonSerializerContext;

@@ -1,3 +1,5 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
 using Microsoft.AspNetCore.Identity;
 
 namespace RaftKv.Identity;
@@ -26,6 +28,10 @@ public class RaftKvUser : IdentityUser
 
     /// <summary>Unused codes that replace the second factor.</summary>
     public IList<string> RecoveryCodes { get; set; } = [];
+
+    /// <summary>Stored properties that this version of the type lacks. An update keeps them. Null if there are none.</summary>
+    [JsonExtensionData]
+    public IDictionary<string, JsonElement>? UnknownProperties { get; set; }
 }
 
 /// <summary>The account of a <see cref="RaftKvUser"/> at an external provider.</summary>

@@ -45,6 +45,9 @@ internal sealed partial class FailureHandler(ILogger<FailureHandler> logger) : I
         var problem = Problem.Of(failure);
         return problem switch
         {
+            { Code: ProblemCode.IndexNotReady } when failure is IndexNotReadyException { IsTemporary: false } => null,
+            // The outcome of the last write says nothing about the earlier steps, so the answer has no id.
+            _ when PartialEffect.IsMarked(failure) => new(ProblemCode.OutcomeUnknown, ""),
             // The port also has unknown outcomes with 4xx and 503, which other callers take for refusals.
             { Outcome: ProblemOutcome.Unknown } => new(ProblemCode.OutcomeUnknown, "") { Request = problem.Request },
             // Without a resolver, the tenant is the application's own.

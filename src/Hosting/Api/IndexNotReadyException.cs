@@ -13,4 +13,7 @@ public sealed class IndexNotReadyException : RaftKvException
 
     /// <summary>The part of the message behind the names.</summary>
     internal string State { get; }
+
+    /// <summary>True if the index becomes ready without a change of the application or its records.</summary>
+    internal bool IsTemporary { get; init; }
 }

@@ -107,7 +107,10 @@ internal static class IndexGate
         }
         catch (WrongValueException)
         {
-            var notReady = new IndexNotReadyException(store.Keys.Prefix, name, "cannot be built during a flush: repeat the call later");
+            var notReady = new IndexNotReadyException(store.Keys.Prefix, name, "cannot be built during a flush: repeat the call later")
+            {
+                IsTemporary = true,
+            };
             transaction.Prerequisite = (left, token) => left > 2 * FlushPause ? store.Client.Clock.DelayAsync(FlushPause, token) : throw notReady;
             throw notReady;
         }
@@ -129,7 +132,10 @@ internal static class IndexGate
         bool isBrief = false,
         Func<Exception, bool>? goesOn = null)
     {
-        var notReady = new IndexNotReadyException(store.Keys.Prefix, name, "is being built, or compared with its records: repeat the call later");
+        var notReady = new IndexNotReadyException(store.Keys.Prefix, name, "is being built, or compared with its records: repeat the call later")
+        {
+            IsTemporary = true,
+        };
         transaction?.Prerequisite = isBrief ? (left, token) => store.Schemas.Jobs.AwaitFirstCheckAsync(store, name, wanted, left, token) : WaitAsync;
         return notReady;
 
@@ -157,7 +163,11 @@ internal static class IndexGate
         }
 
         IndexNotReadyException Explain(Exception failure) =>
-            new(store.Keys.Prefix, name, (failure as IndexNotReadyException)?.State ?? $"cannot be built. {failure.Message.TrimEnd('.')}");
+            new(store.Keys.Prefix, name, (failure as IndexNotReadyException)?.State ?? $"cannot be built. {failure.Message.TrimEnd('.')}")
+            {
+                IsTemporary = failure is IndexNotReadyException { IsTemporary: true }
+                    || Obstacles.Of(failure) is Obstacle.Unavailable or Obstacle.Unanswered or Obstacle.Throttled,
+            };
     }
 }
 

@@ -73,7 +73,7 @@ public sealed partial class RecordSet<T>
         string name, IReadOnlyList<string> properties, IndexOptions options = default, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(properties);
-        return AddAsync(IndexDefinition.Create(name, [.. properties.Select(_type.FieldOf)], options));
+        return PartialEffect.MarkFailureAsync(AddAsync(IndexDefinition.Create(name, [.. properties.Select(_type.FieldOf)], options)));
 
         async Task AddAsync(IndexDefinition wanted)
         {
@@ -92,7 +92,7 @@ public sealed partial class RecordSet<T>
     public Task RebuildIndexAsync(string name, IProgress<IndexDescription>? progress = null, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(name);
-        return new IndexBuilder(_store.Pin(), cancellationToken).RebuildAsync(name, progress);
+        return PartialEffect.MarkFailureAsync(new IndexBuilder(_store.Pin(), cancellationToken).RebuildAsync(name, progress));
     }
 
     /// <summary>Converts each record once, and keeps its indexes and its expiry. Reads and writes continue meanwhile.</summary>
@@ -109,7 +109,8 @@ public sealed partial class RecordSet<T>
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(version);
         ArgumentNullException.ThrowIfNull(convert);
-        return new RecordRewriter(_store.Pin(), cancellationToken).RewriteAsync(version, _type.ConversionOf(convert), progress);
+        return PartialEffect.MarkFailureAsync(
+            new RecordRewriter(_store.Pin(), cancellationToken).RewriteAsync(version, _type.ConversionOf(convert), progress));
     }
 
     /// <summary>Ends an index at once, and then deletes its entries. After an interruption, another call deletes the rest.</summary>
@@ -119,7 +120,7 @@ public sealed partial class RecordSet<T>
     {
         ArgumentNullException.ThrowIfNull(name);
         _store.Schemas.SetAdded(_store, name, null);
-        return new IndexBuilder(_store.Pin(), cancellationToken).DropAsync(name);
+        return PartialEffect.MarkFailureAsync(new IndexBuilder(_store.Pin(), cancellationToken).DropAsync(name));
     }
 
     /// <summary>Returns the stored indexes, with the progress of their builds.</summary>
@@ -129,8 +130,11 @@ public sealed partial class RecordSet<T>
     /// <summary>Compares all ready indexes with the records. Writes continue meanwhile.</summary>
     /// <param name="repair">True to add the missing entries and remove the stale ones. Records are never changed.</param>
     /// <param name="cancellationToken">Ends the work. The repairs up to then stay.</param>
-    public Task<IndexReport> VerifyIndexesAsync(bool repair = false, CancellationToken cancellationToken = default) =>
-        _store.Pin().VerifyAsync(repair, cancellationToken);
+    public Task<IndexReport> VerifyIndexesAsync(bool repair = false, CancellationToken cancellationToken = default)
+    {
+        var work = _store.Pin().VerifyAsync(repair, cancellationToken);
+        return repair ? PartialEffect.MarkFailureAsync(work) : work;
+    }
 
     private ValueTask<bool> WriteAsync(
         byte[] key, ReadOnlyMemory<byte>? value, WriteOptions options, RequestOptions request, CancellationToken cancellationToken) =>

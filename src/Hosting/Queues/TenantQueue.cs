@@ -200,14 +200,22 @@ public sealed class TenantQueue<T>
         var pinned = Pin();
         // Messages that fail again meanwhile must not prolong the call.
         var (left, total) = (_stored.HasDeadLetters ? await pinned.DeadLetters.CountAsync(cancellationToken).ConfigureAwait(false) : 0, 0L);
-        for (var hasMore = true; hasMore && total < left;)
+        try
         {
-            var steps = (int)Math.Min(left - total, QueueTakeCommand.MaxSteps);
-            (var moved, hasMore) = await _stored.Client
-                .SendPageAsync(isLater: true, () => pinned._stored.ReviveAsync(steps, cancellationToken), null, cancellationToken)
-                .ConfigureAwait(false);
-            total += moved;
-            progress?.Invoke(total);
+            for (var hasMore = true; hasMore && total < left;)
+            {
+                var steps = (int)Math.Min(left - total, QueueTakeCommand.MaxSteps);
+                (var moved, hasMore) = await _stored.Client
+                    .SendPageAsync(isLater: true, () => pinned._stored.ReviveAsync(steps, cancellationToken), null, cancellationToken)
+                    .ConfigureAwait(false);
+                total += moved;
+                progress?.Invoke(total);
+            }
+        }
+        catch (Exception e) when (total > 0)
+        {
+            PartialEffect.Mark(e);
+            throw;
         }
 
         return total;

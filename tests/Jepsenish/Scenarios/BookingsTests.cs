@@ -36,6 +36,7 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
     public async Task No_booking_overlaps_or_is_lost_and_each_index_equals_its_records_after_kills_a_split_and_a_build()
     {
         await MembersHaveUniqueAddressesAsync();
+        await EachInstanceAcceptsTheSameTokenAsync();
         await OnlyItsOwnerReachesACustomerAsync();
         await MissingIndexesAdmitNoDuplicateAsync();
         await OldMembersAreRewrittenAndFoundByTheirDefaultsAsync();
@@ -95,6 +96,13 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
         await GetAsync("tour/members?after=nonsense", HttpStatusCode.BadRequest);
     }
 
+    private async Task EachInstanceAcceptsTheSameTokenAsync()
+    {
+        foreach (var i in Enumerable.Range(0, BookingsCluster.Size))
+            await _cluster.UntilAsync($"instance {i} accepts the token", async () =>
+                await _cluster.TrySendAsync(i, HttpMethod.Get, "tour/members") is { Status: HttpStatusCode.OK });
+    }
+
     private async Task OnlyItsOwnerReachesACustomerAsync()
     {
         const string Eve = "eve@example.com";
@@ -146,6 +154,8 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
             await PutAsync("tour/bookings/2", At("blue", "ada", from, to), HttpStatusCode.Conflict);
         foreach (var bad in new[] { At("", "ada", 0, 1), At("red", "bob", 0, 1), At("red", "ada", 1, 1), At("red", "ada", 0, 9) })
             await PutAsync("tour/bookings/2", bad, HttpStatusCode.BadRequest);
+        foreach (var start in new[] { DateTimeOffset.MinValue, DateTimeOffset.MaxValue.AddHours(-1) })
+            await PutAsync("tour/bookings/2", new Booking("red", "ada", start, start.AddHours(1)), HttpStatusCode.BadRequest);
         await PutAsync("tour/bookings/2", At("blue", "ada", -1, 0));
         await PutAsync("tour/bookings/3", At("blue", "ada", 8, 9));
         Assert.Equal(HttpStatusCode.NotFound, (await _cluster.SendAsync(HttpMethod.Delete, "acme/bookings/1")).Status);

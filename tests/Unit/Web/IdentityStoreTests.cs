@@ -1,5 +1,6 @@
 using System.Security.Claims;
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
 using Microsoft.AspNetCore.Identity;
 using Microsoft.Extensions.DependencyInjection;
@@ -15,7 +16,7 @@ namespace RaftKv.Tests.Unit.Web;
 /// <summary>The stores, through the framework's managers.</summary>
 [Trait(Tier.Name, Tier.Gate)]
 [Trait(Timing.Name, Timing.Simulated)]
-public sealed class IdentityStoreTests
+public sealed partial class IdentityStoreTests
 {
     [ApiFact]
     public async Task A_user_is_stored_in_its_tenant_and_found_by_its_present_name_and_address()
@@ -159,6 +160,43 @@ public sealed class IdentityStoreTests
         Assert.Equal(("red", "42", "t"), (ada.Claims[0].Value, ada.Logins[0].Key, ada.Tokens[0].Value));
         Assert.Equal((3u, "A", "c"), (ada.Passkeys[0].Data.SignCount, ada.AuthenticatorKey, ada.RecoveryCodes[0]));
     }
+
+    [Fact]
+    public async Task A_later_type_of_roles_from_the_context_of_the_users_keeps_the_roles_and_their_members()
+    {
+        await using var cluster = await TestCluster.StartAsync(3);
+        await using var old = await MemoryService.StartAsync(
+            cluster.Nodes[0], services => AddIdentity(services).AddRaftKvStores(PlainJson.Default.TestUser));
+        var ada = Named("ada");
+        await Succeeds(old.Get<RoleManager<RaftKvRole>>().CreateAsync(new() { Id = "1", Name = "admin" }));
+        await Succeeds(old.Get<UserManager<TestUser>>().CreateAsync(ada));
+        await Succeeds(old.Get<UserManager<TestUser>>().AddToRoleAsync(ada, "admin"));
+
+        await using var later = await MemoryService.StartAsync(cluster.Nodes[1], services => services
+            .AddIdentityCore<TestUser>().AddRoles<RankedRole>().AddRaftKvStores(PlainJson.Default.TestUser, PlainJson.Default.RankedRole));
+        Assert.Equal(["admin"], await later.Get<UserManager<TestUser>>().GetRolesAsync(ada));
+    }
+
+    [Fact]
+    public async Task An_update_keeps_the_properties_of_a_later_version()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        await cluster.Tenant.PutAsync("identity/role/1", """{"Id":"1","Name":"admin","MembershipKey":"k","ConcurrencyStamp":"c","Rank":3}""");
+        await cluster.Tenant.PutAsync(
+            "identity/user/ada", """{"Id":"ada","UserName":"ada","SecurityStamp":"s","ConcurrencyStamp":"c","IsBanned":true}""");
+        await using var service = await MemoryService.StartAsync(
+            cluster.Nodes[0], services => AddIdentity(services).AddRaftKvStores(PlainJson.Default.TestUser));
+        var (users, roles) = (service.Get<UserManager<TestUser>>(), service.Get<RoleManager<RaftKvRole>>());
+        var (ada, admin) = ((await users.FindByIdAsync("ada"))!, (await roles.FindByIdAsync("1"))!);
+        await Succeeds(users.AccessFailedAsync(ada));
+        await Succeeds(roles.UpdateAsync(admin));
+        Assert.Contains("\"IsBanned\":true", (await cluster.Tenant.GetAsync("identity/user/ada"))?.Text, StringComparison.Ordinal);
+        Assert.Contains("\"Rank\":3", (await cluster.Tenant.GetAsync("identity/role/1"))?.Text, StringComparison.Ordinal);
+    }
+
+    [JsonSerializable(typeof(TestUser))]
+    [JsonSerializable(typeof(RankedRole))]
+    private sealed partial class PlainJson : JsonSerializerContext;
 
     private sealed class RankedRole : RaftKvRole
     {

@@ -1,6 +1,8 @@
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
+using RaftKv.Caching;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Export;
 using RaftKv.Hosting.Indexes;
@@ -30,7 +32,8 @@ public sealed class ProblemDetailsTests
             (new UnavailableException(UnavailableCause.DiskFull, Secret), "503 unavailable refused"),
             (new UnknownTenantException(Secret), "503 unavailable refused 1"),
             (new TransactionConflictException("secret"u8.ToArray(), 3, default), "503 unavailable refused 1"),
-            (new IndexNotReadyException(Secret, Secret, Secret), "503 unavailable refused 1"),
+            (new IndexNotReadyException(Secret, Secret, Secret) { IsTemporary = true }, "503 unavailable refused 1"),
+            (new IndexNotReadyException(Secret, Secret, Secret), "500"),
             (new DeadlockException(Secret), "503 deadlock refused"),
             (new QuotaExceededException(Secret) { Quota = TenantQuota.Operations }, "429 quota-exceeded refused 1"),
             (full, "429 quota-exceeded refused"),
@@ -84,11 +87,14 @@ public sealed class ProblemDetailsTests
                 app.MapGet("/index", (string? after, int values, Tenant kv) =>
                     kv.Records<TestUser>().GetPageAsync("email", IndexRange.Of(new object?[values]), new() { Continuation = after }));
                 app.MapGet("/create", async (string name, TenantDirectory tenants) => { await tenants.CreateAsync(name); });
+                app.MapGet("/alter", (TenantDirectory tenants) => tenants.AlterAsync("default", settings => settings with { MaxKeys = 1000 }));
+                app.MapGet("/misspelt", (Tenant kv) => kv.Records<TestUser>().GetPageAsync("emial", IndexRange.Of("a")));
                 app.MapGet("/customer", async (CurrentTenant customer) => { await customer.Tenant.GetAsync("key"); });
             });
         foreach (var target in new[] { "/keys?after=nonsense", "/index?values=1&after=AWtleQ", "/create?name=no!", "/create?name=default" })
             Assert.Equal((target, "400 invalid-request refused"), (target, Summarize(await service.SendAsync(target))));
-        Assert.Equal("500", Summarize(await service.SendAsync("/index?values=2")));
+        foreach (var target in new[] { "/index?values=2", "/alter", "/misspelt" })
+            Assert.Equal((target, "500"), (target, Summarize(await service.SendAsync(target))));
         var missing = await service.SendAsync("/customer");
         Assert.Equal(("404 unknown-tenant refused", "yes"), (Summarize(missing), missing["own"]));
         // The framework's writer serves no browser.
@@ -110,6 +116,34 @@ public sealed class ProblemDetailsTests
         leader.Reconnect();
         Assert.True(RaftKv.Consensus.Groups.RequestId.TryParse(answer["request"], out var request));
         Assert.Equal(OutcomeKind.NeverApplied, (await leader.Tenant.GetOutcomeAsync(request)).Kind);
+    }
+
+    [Fact]
+    public async Task A_call_that_fails_after_its_first_step_is_not_called_refused()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        var (queue, records) = (cluster.Tenant.Queue("q", new() { MaxAttempts = 1 }), cluster.Tenant.Records("user/", TestUser.Json));
+        await queue.EnqueueAsync("m");
+        await (await queue.DequeueAsync()).RetryAsync(TimeSpan.Zero);
+        await records.AddIndexAsync("badge", ["Badge"], new() { Unique = true });
+        for (var i = 10; i < 50; i++)
+            await records.PutAsync($"{i}", TestUser.Named($"{i}", "same@example.com"));
+        await using var service = await MemoryService.StartAsync(
+            cluster.Nodes[0],
+            services => services.AddTenant("cache", new TenantSettings { Partitions = 1, MaxBytes = 1000 }).AddRaftKvCache(o => o.Tenant = "cache"),
+            app =>
+            {
+                app.MapGet("/retry", () => queue.RetryDeadLettersAsync(_ => throw new UnavailableException("The next step is refused."), default));
+                app.MapGet("/rewrite", () => records.RewriteAsync(1, user => new() { Id = user.Id, Badge = user.Id == "49" ? "10" : user.Id }));
+                app.MapGet("/index", () => records.AddIndexAsync("email", ["Email"], new() { Unique = true }));
+                app.MapGet("/cache", (int bytes, IDistributedCache cache) => cache.SetAsync("key", new byte[bytes]));
+            });
+        Assert.Equal(200, (await service.SendAsync("/cache?bytes=1")).Status);
+        foreach (var target in new[] { "/retry", "/rewrite", "/index", "/cache?bytes=2000" })
+            Assert.Equal((target, "504 outcome-unknown unknown"), (target, Summarize(await service.SendAsync(target))));
+        Assert.Equal((1, "10"), (await queue.CountAsync(), (await records.GetAsync("10"))?.Value.Badge));
+        // The cache has no former value any more.
+        Assert.Equal("429 quota-exceeded refused", Summarize(await service.SendAsync("/cache?bytes=2000")));
     }
 
     private static string Summarize(MemoryService.Answer answer) =>

@@ -1,6 +1,9 @@
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
+using System.Xml.Linq;
 using Microsoft.AspNetCore.DataProtection;
+using Microsoft.AspNetCore.DataProtection.KeyManagement;
+using Microsoft.AspNetCore.DataProtection.Repositories;
 using Microsoft.AspNetCore.Identity;
 using Microsoft.Extensions.DependencyInjection;
 using RaftKv.Identity;
@@ -22,10 +25,21 @@ internal sealed class TestUser : RaftKvUser
     /// <summary>Adds Identity with roles and a quick hash. The stores are left to the caller.</summary>
     public static IdentityBuilder AddIdentity(IServiceCollection services, bool requiresUniqueEmail = false) => services
         .AddSingleton<IDataProtectionProvider>(Protection).AddAuthorization().Configure<PasswordHasherOptions>(o => o.IterationCount = 1)
+        .Configure<KeyManagementOptions>(o => o.XmlRepository = new MemoryKeys())
         .AddIdentityApiEndpoints<TestUser>(o => o.User.RequireUniqueEmail = requiresUniqueEmail).AddRoles<RaftKvRole>();
 
     /// <summary>Returns the codes of the errors; an empty text for a success.</summary>
     public static async Task<string> ErrorsOf(Task<IdentityResult> change) => string.Join(' ', (await change).Errors.Select(error => error.Code));
 
     public static async Task Succeeds(Task<IdentityResult> change) => Assert.Equal("", await ErrorsOf(change));
+
+    /// <summary>Data Protection creates a key at each start, by default in the home directory.</summary>
+    private sealed class MemoryKeys : IXmlRepository
+    {
+        private readonly List<XElement> _keys = [];
+
+        public IReadOnlyCollection<XElement> GetAllElements() => [.. _keys];
+
+        public void StoreElement(XElement element, string friendlyName) => _keys.Add(element);
+    }
 }

@@ -91,15 +91,16 @@ internal sealed class RemoteTenantOperations(RemoteExecutor executor, Catalogue 
             throw new OutcomeUnknownException($"The outcome is not known: {request.Reason}. Repeat the call.", default);
         TenantChecks.ThrowUnlessCompleted(request);
         var reply = JsonSerializer.Deserialize(request.Result.Span, DirectoryJson.Default.DirectoryReply)!;
-        return reply.Error is null ? reply : throw ToException(reply.Error, reply.Cause, reply.Text!, call.Tenant);
+        return reply.Error is null ? reply : throw ToException(reply.Error, reply.Cause, reply.Text!, call);
     }
 
-    private static Exception ToException(string type, UnavailableCause cause, string message, string tenant) => type switch
+    private static Exception ToException(string type, UnavailableCause cause, string message, DirectoryCall call) => type switch
     {
-        nameof(ArgumentException) when tenant == TenantRecord.Default => BadInput.Create(message),
+        nameof(ArgumentException) when call is { Action: DirectoryCall.Create or DirectoryCall.Drop, Tenant: TenantRecord.Default } =>
+            BadInput.Create(message),
         nameof(ArgumentException) => new ArgumentException(message),
         nameof(ClientAccessException) => new ClientAccessException(message),
-        nameof(TenantExistsException) => new TenantExistsException(tenant),
+        nameof(TenantExistsException) => new TenantExistsException(call.Tenant),
         nameof(UnknownTenantException) => UnknownTenantException.Because(message.TrimEnd('.')),
         nameof(UnavailableException) => new UnavailableException(cause, message),
         nameof(OutcomeUnknownException) => new OutcomeUnknownException($"{message} Repeat the call.", default),
