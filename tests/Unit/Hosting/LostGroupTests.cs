@@ -179,7 +179,7 @@ public sealed class LostGroupTests
         await client.Tenant.PutAsync("k", "old");
         var revision = (await _node.DefaultTenant.GetAsync("k"))!.Value.Revision;
         using var end = new TimeLimit(Patience);
-        var feed = new TenantFeed(Parts.Catalogue, Parts.Requests, null, "later"u8.ToArray());
+        var feed = new TenantFeed(Parts.Catalogue, Parts.Requests, null, "later"u8.ToArray(), isPrefix: false);
         var following = feed.RunAsync(end.Token);
         var directory = cluster.DirectoryOf(0) + "-backups";
         var before = await _node.BackupAsync(directory);
