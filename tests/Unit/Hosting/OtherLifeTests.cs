@@ -108,7 +108,7 @@ public sealed class OtherLifeTests
         await (await cluster.JoinAsync("n3", o => o.Join = address)).FirstReady.WithPatience();
         await cluster.StopAsync(0);
         Directory.Delete(cluster.DirectoryOf(0), recursive: true);
-        await Task.Delay(TimeSpan.FromSeconds(20), Ambient.Time);
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(20), default);
 
         using var interruption = new CancellationTokenSource(TimeSpan.FromSeconds(1), Ambient.Time);
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => RaftKvNode.StartAsync(cluster.OptionsOf(0), null, interruption.Token));
@@ -130,7 +130,7 @@ public sealed class OtherLifeTests
         const string address = "10.0.0.1:7001";
         await using var cluster = new TestCluster(1, o => o.Members = [new("n1", address)]);
         var founding = cluster.StartAsync(0);
-        await Task.Delay(TimeSpan.FromSeconds(1), Ambient.Time);
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(1), default);
         Assert.False(founding.IsCompleted);
         await (await cluster.JoinAsync("n2", o => o.Join = address)).DefaultTenant.PutAsync("k", "v");
         Assert.Equal("v", (await (await founding).DefaultTenant.GetAsync("k"))?.Text);
