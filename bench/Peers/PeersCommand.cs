@@ -109,6 +109,7 @@ public static class PeersCommand
         new RedisPeer("redis-replicas", 2),
         new EtcdPeer(),
         new ZooKeeperPeer(),
+        new InstancesPeer(),
         new EmbeddedPeer(EmbeddedPeer.RaftKv, "three nodes in one process with their callers, no client's protocol; the same promises as raftkv"),
         new EmbeddedPeer(EmbeddedPeer.DotNext,
             "RaftCluster, three members in one process with their callers; a put replicates an entry, and a follower acknowledges it before its "

@@ -7,7 +7,8 @@ namespace RaftKv.Bench.Peers.Embedded;
 /// <summary>An embedded library with three members and their callers in one process, so that no client protocol is measured.</summary>
 /// <param name="name"><see cref="RaftKv"/> or <see cref="DotNext"/>. Libraries in other languages have their own classes.</param>
 /// <param name="description">Description of the software.</param>
-internal class EmbeddedPeer(string name, string description) : Peer(name)
+/// <param name="arguments">More arguments of <see cref="EmbeddedWorker"/>.</param>
+internal class EmbeddedPeer(string name, string description, string arguments = "") : Peer(name)
 {
     /// <summary>RaftKv's nodes.</summary>
     public const string RaftKv = "raftkv-embedded";
@@ -48,7 +49,7 @@ internal class EmbeddedPeer(string name, string description) : Peer(name)
     /// Creates the process of the members and their callers, without starting it. It accepts the commands of <see cref="EmbeddedWorker"/>.
     /// </summary>
     protected virtual Task<WorkerProcess> CreateWorkerAsync(string directory, CancellationToken cancellation) =>
-        Task.FromResult(new WorkerProcess(Name, $"{EmbeddedWorker.CommandName} --system {Name} --data \"{directory}\""));
+        Task.FromResult(new WorkerProcess(Name, $"{EmbeddedWorker.CommandName} --system {Name} --data \"{directory}\" {arguments}"));
 
     private async Task<LoadResult> AskAsync(string prefix, LoadOptions load, CancellationToken cancellation)
     {

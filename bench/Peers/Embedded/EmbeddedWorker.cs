@@ -21,9 +21,14 @@ internal static class EmbeddedWorker
     {
         var system = new Option<string>("--system") { Required = true };
         var data = new Option<string>("--data") { Required = true };
-        var command = new Command(CommandName, "an embedded cluster of the measurement peers") { system, data };
+        var node = new Option<string>("--node");
+        var ports = new Option<int[]>("--ports") { AllowMultipleArgumentsPerToken = true };
+        var command = new Command(CommandName, "an embedded cluster of the measurement peers") { system, data, node, ports };
         command.Hidden = true;
-        command.SetAction((parsed, _) => RunAsync(parsed.GetValue(system) == EmbeddedPeer.DotNext ? new DotNextNodes() : new RaftKvNodes(),
+        command.SetAction((parsed, _) => RunAsync(
+            parsed.GetValue(system) == EmbeddedPeer.DotNext ? new DotNextNodes()
+            : parsed.GetValue(node) is { } name ? new RaftKvNodes { Only = name, Ports = parsed.GetValue(ports) }
+            : new RaftKvNodes(),
             parsed.GetValue(data)!));
         return command;
     }
@@ -60,6 +65,7 @@ internal static class EmbeddedWorker
 
     private static async Task<LoadResult> MeasureAsync(IEmbeddedCluster cluster, LoadOptions load)
     {
+        load = load with { Clients = cluster.ShareOf(load.Clients) };
         var value = new byte[load.Size];
         var latencies = await CallLoop.RunAsync(load, _ => load.Pipeline == 1 ? AskAsync() : AskTogetherAsync(), CancellationToken.None);
         return LoadResult.From(load, latencies, load.Duration.TotalSeconds, 0, null);

@@ -6,12 +6,16 @@ using RaftKv.Hosting;
 
 namespace RaftKv.Bench.Peers.Embedded;
 
-/// <summary>Three embedded RaftKv nodes.</summary>
+/// <summary>Three embedded RaftKv nodes, or one of them.</summary>
 internal sealed class RaftKvNodes : IEmbeddedCluster
 {
     private readonly List<RaftKvNode> _nodes = [];
     private readonly ConcurrentDictionary<int, byte[]> _names = new();
     private Tenant? _keys;
+    private string[] _followersAndLeader = [];
+
+    /// <summary>The only node of this process, from <c>n1</c> to <c>n3</c>; null for all.</summary>
+    public string? Only { get; init; }
 
     /// <summary>Ports of the nodes; null for free ones.</summary>
     public int[]? Ports { get; init; }
@@ -23,7 +27,7 @@ internal sealed class RaftKvNodes : IEmbeddedCluster
     public async Task StartAsync(string directory)
     {
         RaftKvMember[] members = [.. (Ports ?? LoopbackPorts.Free(3)).Select((port, i) => new RaftKvMember($"n{i + 1}", $"127.0.0.1:{port}"))];
-        foreach (var member in members)
+        foreach (var member in members.Where(member => Only is null || member.Name == Only))
             _nodes.Add(await RaftKvNode.StartAsync(
                 new RaftKvOptions { NodeName = member.Name, DataDirectory = Path.Combine(directory, member.Name), Members = members }));
         await Task.WhenAll(_nodes.Select(node => node.FirstReady));
@@ -32,12 +36,19 @@ internal sealed class RaftKvNodes : IEmbeddedCluster
     /// <inheritdoc/>
     public async Task FindLeaderAsync()
     {
-        while ((_keys = _nodes.Find(IsLeader)?.DefaultTenant) is null)
+        RaftKvNode? called;
+        string? leader = null;
+        while ((called = _nodes.Find(node => (leader = LeaderAt(node)) == node.Name || (Only is not null && leader is not null))) is null)
             await Task.Delay(10);
+        _keys = called.DefaultTenant;
+        _followersAndLeader = [.. Enumerable.Range(1, 3).Select(number => $"n{number}").OrderBy(name => name == leader)];
 
-        static bool IsLeader(RaftKvNode node) =>
-            node.Describe() is var cluster && cluster.Groups.Any(group => group.Id == cluster.DefaultGroup && group.Leader == node.Name);
+        static string? LeaderAt(RaftKvNode node) =>
+            node.Describe() is var cluster ? cluster.Groups.FirstOrDefault(group => group.Id == cluster.DefaultGroup)?.Leader : null;
     }
+
+    /// <inheritdoc/>
+    public int ShareOf(int callers) => Only is null ? callers : (callers + 2 - Array.IndexOf(_followersAndLeader, Only)) / 3;
 
     /// <inheritdoc/>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
