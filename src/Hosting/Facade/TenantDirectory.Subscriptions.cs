@@ -10,6 +10,7 @@ public sealed partial class TenantDirectory
     /// <remarks>
     /// The subscription is stored in each tenant, so changes wait for it while no instance runs this call. It begins with the present state.
     /// The instances take turns: a tenant has one batch at a time. After an exception of the handler, the records come again.
+    /// A dropped tenant gets an empty last batch, and so does the default tenant while it does not use the set.
     /// </remarks>
     /// <param name="name">Name of the subscription, 1 to 64 characters of A-Z a-z 0-9 _ . and -. A set has up to 16.</param>
     /// <param name="prefix">Prefix of the records.</param>
@@ -45,7 +46,10 @@ public sealed partial class TenantDirectory
         async Task RunAsync(RecordKeys keys)
         {
             using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, Context.Stopping);
-            using var subscriber = new Subscriber(name, keys, options ?? new(), Context, tenant => Open(tenant).Client, HandleAsync);
+            using var subscriber = new Subscriber(name, keys, options ?? new(), Context, tenant => Open(tenant).Client, HandleAsync)
+            {
+                IsDropped = async (tenant, token) => await Parts.Catalogue.FindTenantAsync(tenant, token).ConfigureAwait(false) is null,
+            };
             await Parts.Clients.Restored.WaitAsync(stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await subscriber.RunAsync(
                 [Follow(keys.Definitions, isPrefix: false, stop.Token), Follow(keys.PrefixBytes, isPrefix: true, stop.Token)], stop.Token)

@@ -41,7 +41,10 @@ internal static class IndexBrowser
         await sets.VisitAsync(async (keys, stored) =>
         {
             foreach (var name in (stored.Subscriptions ?? []).Take(MaxSubscriptions - found.Count))
-                found.Add(await client.DescribeSubscriptionAsync(keys, name, sets.ReadIfFittingAsync, cancellationToken).ConfigureAwait(false));
+            {
+                found.Add(await client.DescribeSubscriptionAsync(keys, stored, name, sets.ReadIfFittingAsync, cancellationToken)
+                    .ConfigureAwait(false));
+            }
         }).ConfigureAwait(false);
         return found;
     }

@@ -49,11 +49,10 @@ internal static class RecordWrites
                 throw new DuplicateValueException([duplicate], "Nothing was changed.");
         }
 
+        // If the transaction reaches its limit here and the delegate goes on, this order leaves only stale entries and needless marks.
+        definitions = store.Mark(transaction, definitions, key, value?.Length ?? 0, isNew: old is null);
         if (!ReferenceEquals(definitions, known.Stored))
             transaction.Put(keys.Definitions, definitions.ToBytes());
-        // If the transaction reaches its limit here and the delegate goes on, this order leaves only stale entries and needless marks.
-        if (known.Stored.Subscriptions is { } subscriptions)
-            store.Mark(transaction, subscriptions, key, value?.Length ?? 0, isNew: old is null);
         if (value is { } record)
         {
             var expiry = store.ExpiryOfEntries(transaction, key, options with { KeepExpiry = options.KeepExpiry && old is not null });

@@ -22,6 +22,10 @@ internal sealed record StoredIndexes(int Version, uint NextId, IndexDefinition[]
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string[]? Subscriptions { get; init; }
 
+    /// <summary>Grows with each write for whose marks the tenant had no room; 0 without subscriptions.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long Unmarked { get; init; }
+
     public static StoredIndexes Read(byte[] key, Entry? stored) =>
         stored is { } entry ? IndexJson.Read(key, entry, IndexJson.Default.StoredIndexes, IsValid) : None;
 

@@ -12,22 +12,32 @@ internal static class StoredSubscriptions
 
     private const int MaxSampledMarks = 1_000;
 
-    /// <summary>Marks a record as changed for each subscription.</summary>
+    /// <summary>The counter begins with all its digits, so that counting needs no room.</summary>
+    private const long FirstUnmarked = 1_000_000_000;
+
+    /// <summary>Marks a record as changed for each subscription. Returns the definitions that the transaction must leave.</summary>
     /// <remarks>
     /// Only the mark of a new record needs room in the quota. So a full tenant can still change and delete records, and exceeds its quota by at
-    /// most one mark for each record and subscription.
+    /// most one mark for each record and subscription. A tenant's access token cannot exceed it, and causes a resend instead.
     /// </remarks>
-    public static void Mark(this RecordStore store, TenantTransaction transaction, string[] names, byte[] key, int length, bool isNew)
+    public static StoredIndexes Mark(this RecordStore store, TenantTransaction transaction, StoredIndexes stored, byte[] key, int length, bool isNew)
     {
+        if (stored.Subscriptions is not { } names)
+            return stored;
+        if (!isNew && store.Client.Context.IsRemote && transaction.ShouldSaveRoom())
+            return stored with { Unmarked = stored.Unmarked + 1 };
+        byte[]? value = null;
         foreach (var name in names)
         {
             var keys = store.Keys.SubscriptionOf(name);
-            var (mark, value) = (keys.MarkOf(key), keys.MarkValue(key, store.Client.WallNow, length));
+            value ??= keys.MarkValue(key, store.Client.WallNow, length);
             if (isNew)
-                transaction.Put(mark, value);
+                transaction.Put(keys.MarkOf(key), value);
             else
-                store.PutBeyondQuota(transaction, mark, value);
+                store.PutBeyondQuota(transaction, keys.MarkOf(key), value);
         }
+
+        return stored;
     }
 
     /// <summary>Makes a subscription send the present state. Returns false if it is not stored, and <paramref name="adds"/> is false.</summary>
@@ -42,12 +52,15 @@ internal static class StoredSubscriptions
                 if (stored.Subscriptions?.Length >= MaxSubscriptions)
                     throw new LimitExceededException($"The records '{store.Keys.Prefix}' have the limit of {MaxSubscriptions} subscriptions.");
                 await store.RequireNoFlushAsync(transaction, name).ConfigureAwait(false);
-                stored = stored with { Subscriptions = [.. stored.Subscriptions ?? [], name] };
+                stored = stored with { Subscriptions = [.. stored.Subscriptions ?? [], name], Unmarked = Math.Max(stored.Unmarked, FirstUnmarked) };
             }
 
             // The subscribers watch the definitions, so these are also written if they stay the same.
             store.PutBeyondQuota(transaction, store.Keys.Definitions, stored.ToBytes());
-            transaction.Delete(store.Keys.SubscriptionOf(name).Anchor);
+            // A new revision is enough. Other keys could take the room of a deleted anchor.
+            var key = store.Keys.SubscriptionOf(name).Anchor;
+            if (await transaction.GetAsync(key).ConfigureAwait(false) is { } anchor)
+                transaction.Put(key, anchor.Value);
             return true;
         }, cancellationToken);
 
@@ -59,7 +72,8 @@ internal static class StoredSubscriptions
             if (!stored.HasSubscription(name))
                 return false;
             var rest = Array.FindAll(stored.Subscriptions!, other => other != name);
-            transaction.Put(store.Keys.Definitions, (stored with { Subscriptions = rest.Length == 0 ? null : rest }).ToBytes());
+            stored = rest.Length == 0 ? stored with { Subscriptions = null, Unmarked = 0 } : stored with { Subscriptions = rest };
+            transaction.Put(store.Keys.Definitions, stored.ToBytes());
             return true;
         }, cancellationToken).ConfigureAwait(false);
         await new IndexSteps(store, cancellationToken).WalkAsync(store.Keys.SubscriptionOf(name).All, Delete, _ => { }).ConfigureAwait(false);
@@ -79,31 +93,32 @@ internal static class StoredSubscriptions
         this RecordStore store, CancellationToken cancellationToken)
     {
         var (client, descriptions) = (store.Client, new List<SubscriptionDescription>());
-        foreach (var name in (await store.ReadIndexesAsync(default, cancellationToken).ConfigureAwait(false)).Stored.Subscriptions ?? [])
-        {
-            descriptions.Add(await client.DescribeSubscriptionAsync(
-                store.Keys, name, key => client.GetAsync(key, default(ReadOptions), cancellationToken), cancellationToken).ConfigureAwait(false));
-        }
-
+        var stored = (await store.ReadIndexesAsync(default, cancellationToken).ConfigureAwait(false)).Stored;
+        foreach (var name in stored.Subscriptions ?? [])
+            descriptions.Add(await client.DescribeSubscriptionAsync(store.Keys, stored, name, ReadAsync, cancellationToken).ConfigureAwait(false));
         return descriptions;
+
+        ValueTask<Entry?> ReadAsync(byte[] key) => client.GetAsync(key, default(ReadOptions), cancellationToken);
     }
 
     public static async Task<SubscriptionDescription> DescribeSubscriptionAsync(
-        this TenantClient client, RecordKeys records, string name, Func<byte[], ValueTask<Entry?>> read, CancellationToken cancellationToken)
+        this TenantClient client, RecordKeys records, StoredIndexes stored, string name, Func<byte[], ValueTask<Entry?>> read,
+        CancellationToken cancellationToken)
     {
         var keys = records.SubscriptionOf(name);
         var marks = await KeyScans.ReadPageAsync(
             client.Scan(keys.Marks, new() { Limit = MaxSampledMarks + 1 }, cancellationToken), MaxSampledMarks, 1 << 20).ConfigureAwait(false);
         var state = SubscriptionState.Read(keys.State, await read(keys.State).ConfigureAwait(false));
         var (anchor, now) = (await read(keys.Anchor).ConfigureAwait(false), client.WallNow);
+        var dates = marks.Items.Select(mark => Math.Min(SubscriptionKeys.DateOf(mark.Entry), state?.BehindSince ?? now));
         return new()
         {
             Prefix = records.Prefix,
             Name = name,
             Backlog = marks.Continuation is null ? marks.Items.Count
                 : await client.CountAsync(keys.Marks, false, default, cancellationToken).ConfigureAwait(false),
-            Lag = TimeSpan.FromMilliseconds(now - marks.Items.Select(mark => SubscriptionKeys.DateOf(mark.Entry)).Append(now).Min()),
-            IsResending = state is not { ResendVersion: null } || state.Anchor != anchor?.Revision,
+            Lag = TimeSpan.FromMilliseconds(now - dates.Append(now).Min()),
+            IsResending = state is not { ResendVersion: null } || state.Anchor != anchor?.Revision || state.Unmarked != stored.Unmarked,
         };
     }
 

@@ -12,7 +12,7 @@ public sealed class SubscriptionDescription
     /// <summary>Number of changed records that the receiver has not confirmed.</summary>
     public long Backlog { get; init; }
 
-    /// <summary>Longest time since the last write of such a record, among the first 1,000 of them; zero without a backlog.</summary>
+    /// <summary>Longest wait among the first 1,000 such records; zero without a backlog.</summary>
     public TimeSpan Lag { get; init; }
 
     /// <summary>True until the receiver has confirmed the present state of a new subscription, or of a resend.</summary>

@@ -13,17 +13,25 @@ namespace RaftKv.Hosting.Tenants;
 /// <remarks>
 /// Invariant: a tenant is listed after each change of its key. A group can report a partition before the catalogue names it, so each new record
 /// lists its tenant too (<c>WorkerPoolTests</c>).
+/// A prefix serves subscriptions. Its feed also lists dropped tenants, and collects the changes of a busy group for a moment.
 /// </remarks>
 internal sealed class TenantFeed(Catalogue catalogue, GroupRequests requests, LevelGate? gate, byte[] key, bool isPrefix)
 {
+    private const int MaxDropped = 10_000;
+
     private static readonly TimeSpan LongestWait = TimeSpan.FromSeconds(1), RetryPause = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan CollectTime = TimeSpan.FromMilliseconds(50);
 
     private readonly Lock _gate = new();
     private readonly Dictionary<string, PartitionRoute[]> _routes = [];
     private readonly Dictionary<PartitionRoute, string> _owners = [];
-    private readonly HashSet<uint> _watchedGroups = [];
     private readonly Dictionary<uint, string> _problems = [];
     private readonly ChangedNames _changed = new();
+    private readonly Queue<string> _dropped = [];
+    private readonly long _startedAt = catalogue.Clock.GetTimestamp();
+
+    // Each with the timestamp of its last answer.
+    private readonly Dictionary<uint, long> _watchedGroups = [];
     private TaskCompletionSource? _nextChange;
 
     private TenantRecord DefaultRecord => TenantRecord.CreateDefault().At(catalogue.Executor.DefaultRoute);
@@ -34,7 +42,7 @@ internal sealed class TenantFeed(Catalogue catalogue, GroupRequests requests, Le
         Task change;
         lock (_gate)
         {
-            if (Read() is { Names.Count: > 0 } page)
+            if (Read(position) is { Names.Count: > 0 } page)
                 return page;
             change = (_nextChange ??= new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
         }
@@ -42,9 +50,7 @@ internal sealed class TenantFeed(Catalogue catalogue, GroupRequests requests, Le
         await change.WaitAsync(LongestWait, catalogue.Clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         cancellationToken.ThrowIfCancellationRequested();
         lock (_gate)
-            return Read();
-
-        ChangedTenants Read() => _changed.ReadAfter(position) with { Problem = _problems.Values.FirstOrDefault() };
+            return Read(position);
     }
 
     /// <summary>Runs until the token fires.</summary>
@@ -52,6 +58,18 @@ internal sealed class TenantFeed(Catalogue catalogue, GroupRequests requests, Le
     {
         while (!stop.IsCancellationRequested)
             await TryAsync(NodeConfiguration.MetaGroup, () => FollowCatalogueAsync(stop), stop).ConfigureAwait(false);
+    }
+
+    private ChangedTenants Read(long position)
+    {
+        var (page, now) = (_changed.ReadAfter(position), catalogue.Clock.GetTimestamp());
+        var answeredAt = _watchedGroups.Count == 0 ? _startedAt : _watchedGroups.Min(pair => requests.IsGivenUp(pair.Key) ? now : pair.Value);
+        return page with
+        {
+            Problem = _problems.Values.FirstOrDefault(),
+            Silence = catalogue.Clock.GetElapsedTime(answeredAt, now),
+            Dropped = [.. page.Names.Where(name => !_routes.ContainsKey(name))],
+        };
     }
 
     private async Task FollowCatalogueAsync(CancellationToken stop)
@@ -105,19 +123,25 @@ internal sealed class TenantFeed(Catalogue catalogue, GroupRequests requests, Le
                 if (_routes.Remove(name, out var former))
                     Array.ForEach(former, route => _owners.Remove(route));
                 if (record is null)
+                {
+                    if (isPrefix)
+                        MarkDropped(name);
                     continue;
+                }
+
                 _routes[name] = [.. record.Partitions.Select(static partition => partition.Route)];
                 foreach (var route in _routes[name])
                 {
                     _owners[route] = name;
-                    if (_watchedGroups.Contains(route.Group))
+                    if (_watchedGroups.ContainsKey(route.Group))
                         MarkChanged(name);
                     else
                         newGroups.Add(route.Group);
                 }
             }
 
-            _watchedGroups.UnionWith(newGroups);
+            foreach (var group in newGroups)
+                _watchedGroups.Add(group, catalogue.Clock.GetTimestamp());
         }
 
         return newGroups;
@@ -145,12 +169,17 @@ internal sealed class TenantFeed(Catalogue catalogue, GroupRequests requests, Le
             lock (_gate)
             {
                 _problems.Remove(group);
+                _watchedGroups[group] = catalogue.Clock.GetTimestamp();
                 foreach (var partition in WatchGroupCommand.ReadResult(answer.Result, out index))
                 {
                     if (_owners.TryGetValue(new(group, partition), out var name))
                         MarkChanged(name);
                 }
             }
+
+            // Otherwise each commit would cost a linearizable read in each instance.
+            if (isPrefix && answer.Status == ResultStatus.Ok)
+                await catalogue.Clock.DelayAsync(CollectTime, stop).ConfigureAwait(false);
         }
     }
 
@@ -203,6 +232,14 @@ internal sealed class TenantFeed(Catalogue catalogue, GroupRequests requests, Le
             await catalogue.Clock.DelayAsync(RetryPause, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             return false;
         }
+    }
+
+    private void MarkDropped(string name)
+    {
+        MarkChanged(name);
+        _dropped.Enqueue(name);
+        if (_dropped.Count > MaxDropped && _dropped.Dequeue() is var oldest && !_routes.ContainsKey(oldest))
+            _changed.Remove(oldest);
     }
 
     private void MarkChanged(string name)

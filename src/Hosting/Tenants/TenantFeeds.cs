@@ -17,7 +17,8 @@ internal sealed class TenantFeeds(Catalogue catalogue, GroupRequests requests, T
 
     /// <summary>Returns the tenants in which a key, or one with a prefix, may have changed after a position. Waits up to a second for one.</summary>
     /// <remarks>
-    /// New, restored and altered tenants count as changed. Position 0, and one from another node or an ended feed, begins with all tenants.
+    /// New, restored and altered tenants count as changed, and for a prefix also dropped ones. Position 0, and one from another node or an ended
+    /// feed, begins with all tenants.
     /// </remarks>
     public Task<ChangedTenants> ReadAsync(byte[] key, long position, CancellationToken cancellationToken, bool isPrefix = false)
     {

@@ -57,6 +57,9 @@ internal sealed class TransactionRetry(TenantClient client, long nanoseconds) : 
     /// <summary>True after the first failed attempt.</summary>
     public bool HasConflicted => _conflicts > 0;
 
+    /// <summary>True if a quota of keys or bytes has refused an attempt.</summary>
+    public bool IsTenantFull { get; set; }
+
     private TimeSpan Timeout => TimeSpan.FromTicks(nanoseconds / TimeSpan.NanosecondsPerTick);
 
     /// <summary>Ends a delegate that goes on after its time. No timer can do that if its reads never have to wait.</summary>

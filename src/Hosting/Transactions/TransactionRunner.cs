@@ -50,7 +50,19 @@ internal static class TransactionRunner
             var commits = failure is null && transaction.HasWrites;
             ReadOnlyMemory<byte>? changed = null;
             if (commits)
-                changed = await client.CommitAsync(transaction, options, retry, cancellationToken).ConfigureAwait(false);
+            {
+                try
+                {
+                    changed = await client.CommitAsync(transaction, options, retry, cancellationToken).ConfigureAwait(false);
+                }
+                catch (QuotaExceededException e) when (transaction.CanSaveRoom && Obstacles.Of(e) == Obstacle.Full)
+                {
+                    retry.Release();
+                    retry.Restart();
+                    (retry.IsTenantFull, snapshot) = (true, null);
+                    continue;
+                }
+            }
             else if (!transaction.IsOfOneMoment)
             {
                 // The delegate's result or exception can come from reads of different moments. The next run starts with a consistent view.

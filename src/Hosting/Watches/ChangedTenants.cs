@@ -7,4 +7,10 @@ namespace RaftKv.Hosting.Watches;
 internal sealed record ChangedTenants(IReadOnlyList<string> Names, long Position, string? Problem)
 {
     public const int MaxNames = 256;
+
+    /// <summary>Longest time since one of the watches has answered. A healthy watch answers within two seconds.</summary>
+    public TimeSpan Silence { get; init; }
+
+    /// <summary>The names whose tenants were dropped. Their partitions can still answer for a while.</summary>
+    public IReadOnlyList<string> Dropped { get; init; } = [];
 }

@@ -14,7 +14,7 @@ internal sealed class Receiver : IAsyncDisposable
     private readonly Dictionary<(string Tenant, string Key), (RecordEntry<Person> Record, long Version)> _copy = [];
     private readonly Dictionary<string, long> _versions = [];
     private readonly List<Task> _subscribers = [];
-    private readonly CancellationTokenSource _stop = new();
+    private CancellationTokenSource _stop = new();
 
     /// <summary>Runs before a batch is stored. It can throw, or hold the batch up.</summary>
     public Func<RecordBatch<Person>, Task> Before { get; set; } = _ => Task.CompletedTask;
@@ -78,10 +78,18 @@ internal sealed class Receiver : IAsyncDisposable
                 .OrderBy(pair => pair.Key, StringComparer.Ordinal));
     }
 
-    public async ValueTask DisposeAsync()
+    /// <summary>Ends the subscribers, and keeps the copy.</summary>
+    public async Task StopAsync()
     {
         await _stop.CancelAsync();
         await Task.WhenAll(_subscribers).WithPatience();
+        _stop.Dispose();
+        _stop = new();
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await StopAsync();
         _stop.Dispose();
     }
 }

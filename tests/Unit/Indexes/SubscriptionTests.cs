@@ -5,6 +5,7 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Indexes;
+using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
@@ -52,7 +53,7 @@ public class SubscriptionTests
         await PassAsync(120);
         receiver.IsAway = false;
         await receiver.AssertEqualAsync(tenant);
-        var resends = receiver.Stored.Select(batch => batch.DropBelowVersion).OfType<long>().Distinct();
+        var resends = receiver.Stored.Where(batch => batch.Tenant == Acme).Select(batch => batch.DropBelowVersion).OfType<long>().Distinct();
         Assert.Single(resends);
 
         (isOver, backup.Position) = (false, 0);
@@ -105,7 +106,9 @@ public class SubscriptionTests
         var tenants = subscriber == "node" ? t.Node.Tenants : t.Cluster.CreateClient(o => (o.Tenant, o.Token) = (Acme, token)).Tenants;
         receiver.Subscribe(tenants, new() { MaxBatchSize = 10 });
         await receiver.AssertEqualAsync(t.Tenant);
-        Assert.Equal([(10, false), (10, false), (5, true)], receiver.Stored.Select(b => (b.Records.Count, b.DropBelowVersion is not null)));
+        Assert.Equal(
+            [(10, false), (10, false), (5, true)],
+            receiver.Stored.Where(b => b.Tenant == Acme).Select(b => (b.Records.Count, b.DropBelowVersion is not null)));
 
         await PassAsync(10);
         await t.Remote.PutAsync(new string('k', 300), new Person("long"));
@@ -192,6 +195,171 @@ public class SubscriptionTests
         Assert.Null(receiver.Find("lost", name));
     }
 
+    [Theory]
+    [InlineData("flush")]
+    [InlineData("flush and restore")]
+    [InlineData("rollback")]
+    public async Task The_receiver_drops_what_the_default_tenant_has_lost_while_no_subscriber_ran(string loss)
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        await using var receiver = new Receiver();
+        var (node, people) = (cluster.Leader.Node, PeopleOf(cluster.Tenant));
+        receiver.Subscribe(node.Tenants);
+        await cluster.Tenant.PutAsync("other", "");
+        if (loss == "flush and restore")
+        {
+            await people.PutAsync("kept", new Person("kept"));
+            await receiver.AssertEqualAsync(cluster.Tenant);
+        }
+
+        using var backup = new MemoryStream();
+        await node.BackupAsync(backup);
+        await people.PutAsync("lost", new Person("lost"));
+        await receiver.AssertEqualAsync(cluster.Tenant);
+        await receiver.StopAsync();
+
+        backup.Position = 0;
+        if (loss != "rollback")
+            await cluster.Tenant.DeleteRangeAsync(KeyRange.All);
+        if (loss != "flush")
+            await node.RestoreAsync(backup, new() { Tenants = ["default"], Replace = loss == "rollback" });
+        receiver.Subscribe(node.Tenants);
+        await PassAsync(5);
+        Assert.Equal((loss == "flush and restore", null), (receiver.Find("kept", "default") is not null, receiver.Find("lost", "default")));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task The_receiver_drops_the_records_of_a_dropped_tenant_after_its_absence(bool isClient)
+    {
+        await using var t = await IndexedTenant.StartAsync(records: 3);
+        await using var receiver = new Receiver();
+        receiver.Subscribe(isClient ? t.Cluster.CreateClient().Tenants : t.Node.Tenants);
+        var other = await t.Node.Tenants.CreateAsync("other");
+        await PeopleOf(other).PutAsync("a", new Person("a"));
+        await receiver.AssertEqualAsync(t.Tenant);
+        await PassAsync(10);
+        receiver.IsAway = true;
+        await t.Node.Tenants.DropAsync(Acme);
+        await PassAsync(5);
+        receiver.IsAway = false;
+        await PassAsync(10);
+        Assert.Equal((null, 2), (receiver.Find("000"), receiver.Resends));
+        await receiver.AssertEqualAsync(other);
+    }
+
+    [Fact]
+    public async Task An_instance_whose_clock_is_behind_loses_no_change_after_a_flush()
+    {
+        await using var t = await IndexedTenant.StartAsync(records: 3, hasIndexes: false);
+        await using var receiver = await SubscribeAsync(t);
+        var store = new RecordStore(t.Tenant.Client.Pin(), "p/");
+        var stored = new SubscriptionStore(store, Receiver.Name, default);
+        var view = await stored.ReadAsync();
+
+        // That instance has begun anew below the receiver's version, and has taken an ignored batch for delivered.
+        await t.Tenant.DeleteAsync("p/000");
+        Assert.NotNull(await stored.TryStoreAsync(view, view.State! with { Version = view.State.Version - 500_000 }));
+        await PassAsync(5);
+        await receiver.AssertEqualAsync(t.Tenant);
+    }
+
+    [Theory]
+    [InlineData(1, false)]
+    [InlineData(1, true)]
+    [InlineData(4, false)]
+    public async Task A_tenants_token_changes_deletes_and_resends_the_records_of_a_full_tenant(int partitions, bool limitsBytes)
+    {
+        await using var t = await IndexedTenant.StartAsync(partitions, records: 40, hasIndexes: false);
+        await using var receiver = await SubscribeAsync(t);
+        await receiver.StopAsync();
+        await t.Node.Tenants.AlterAsync(Acme, settings => limitsBytes ? settings with { MaxBytes = 500 } : settings with { MaxKeys = 8 });
+        await PassAsync(2);
+        var token = await t.Node.Tenants.CreateTokenAsync(Acme);
+        var client = t.Cluster.CreateClient(o => (o.Tenant, o.Token) = (Acme, token));
+        var people = PeopleOf(client.Tenant);
+        await people.PutAsync("000", new Person("c"));
+        Assert.True(await people.ListSubscriptionsAsync() is [{ IsResending: true }]);
+        await client.Tenant.TransactAsync(async tx => await people.In(tx).PutAsync("001", new("c")) && await people.In(tx).DeleteAsync("002"));
+        await Assert.ThrowsAsync<QuotaExceededException>(async () => await people.PutAsync("new", new Person(null)));
+        await Assert.ThrowsAsync<QuotaExceededException>(async () => await client.Tenant.TransactAsync(
+            async tx => await people.In(tx).PutAsync("003", new("c")) && await people.In(tx).PutAsync("new", new("c"))));
+
+        // The writes fall behind the position of a resend, and must not keep it from its end.
+        receiver.Before = _ => PassAsync(0.5);
+        receiver.Subscribe(client.Tenants, new() { MaxBatchSize = 10 });
+        for (var i = 0; i < 15; i++, await PassAsync(1))
+            await Task.WhenAll(people.PutAsync($"{i + 3:D3}", new Person("c")).AsTask(), people.PutAsync("000", new Person($"{i % 10}")).AsTask());
+        Assert.Null(receiver.Find("002"));
+        await receiver.AssertEqualAsync(t.Tenant);
+        await t.Tenant.DeleteAsync("p/039");
+        await people.ResendAsync(Receiver.Name);
+        await receiver.AssertEqualAsync(t.Tenant);
+    }
+
+    [Theory]
+    [InlineData("node", false)]
+    [InlineData("node", true)]
+    [InlineData("administrator", false)]
+    [InlineData("administrator", true)]
+    [InlineData("tenant", false)]
+    [InlineData("tenant", true)]
+    public async Task A_subscriber_without_its_cluster_lags_until_it_is_back(string subscriber, bool startsAlone)
+    {
+        var timeout = TimeSpan.FromMinutes(2);
+        await using var cluster = await TestCluster.StartAsync(subscriber == "node" ? 3 : 1, o => o.RequestTimeout = timeout);
+        await using var receiver = new Receiver();
+        var node = cluster.Nodes[0];
+        await node.Node.Tenants.CreateAsync(Acme);
+        var token = subscriber == "tenant" ? await node.Node.Tenants.CreateTokenAsync(Acme) : null;
+        var tenants = subscriber == "node" ? node.Node.Tenants
+            : cluster.CreateClient(o => (o.Tenant, o.Token, o.RequestTimeout) = (Acme, token, timeout)).Tenants;
+        var options = new SubscriptionOptions { MaxLag = TimeSpan.FromSeconds(15), MaxRetryDelay = TimeSpan.FromSeconds(1) };
+        if (!startsAlone)
+        {
+            receiver.Subscribe(tenants, options);
+            await PassAsync(12);
+            Assert.Equal((0, 0), (LagOf(tenants), tenants.Context.Problems.List().Count));
+        }
+
+        if (subscriber == "node")
+            node.CutOff();
+        else
+            await node.KillAsync();
+        if (startsAlone)
+            receiver.Subscribe(tenants, options);
+        await PassAsync(20);
+        Assert.InRange(LagOf(tenants), 19, 26);
+        Assert.Equal(["lag of subscription copy", "subscription copy"], tenants.Context.Problems.List().Select(problem => problem.Service));
+
+        if (subscriber == "node")
+            node.Reconnect();
+        else
+            await node.RestartAsync();
+        await PassAsync(15);
+        Assert.Equal((0, 0), (LagOf(tenants), tenants.Context.Problems.List().Count));
+    }
+
+    [Fact]
+    public async Task The_lag_of_a_busy_record_grows_while_two_instances_fail_in_turns()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await using var receiver = await SubscribeAsync(t);
+        receiver.Subscribe(t.Node.Tenants);
+        (receiver.Before, receiver.IsAway) = (_ => PassAsync(5), true);
+        for (var i = 0; i < 40; i++, await PassAsync(1))
+            await t.People.PutAsync("a", new Person("a", i));
+        Assert.InRange(LagOf(t.Node.Tenants), 38, 42);
+        Assert.InRange(Assert.Single(await t.People.ListSubscriptionsAsync()).Lag.TotalSeconds, 38, 42);
+
+        (receiver.Before, receiver.IsAway) = (_ => Task.CompletedTask, false);
+        await receiver.AssertEqualAsync(t.Tenant);
+        await receiver.StopAsync();
+        await t.People.PutAsync("a", new Person("a"));
+        Assert.InRange(Assert.Single(await t.People.ListSubscriptionsAsync()).Lag.TotalSeconds, 0, 1);
+    }
+
     [Fact]
     public async Task A_resend_makes_up_for_writes_that_bypassed_the_set()
     {
@@ -263,7 +431,8 @@ public class SubscriptionTests
     [InlineData(false, false)]
     [InlineData(true, false)]
     [InlineData(false, true)]
-    public async Task Subscribers_with_a_tenants_token_work_off_a_backlog_that_fills_the_tenant(bool limitsBytes, bool needsResend)
+    [InlineData(false, false, 15)]
+    public async Task Subscribers_with_a_tenants_token_work_off_a_backlog_that_fills_the_tenant(bool limitsBytes, bool needsResend, int seconds = 3)
     {
         await using var t = await IndexedTenant.StartAsync(records: 20, hasIndexes: false);
         await (await SubscribeAsync(t)).DisposeAsync();
@@ -276,11 +445,11 @@ public class SubscriptionTests
             await t.People.ResendAsync(Receiver.Name);
 
         // With slow batches, two instances without the lock could end each other's turns for ever.
-        await using var receiver = new Receiver { Before = _ => PassAsync(3) };
+        await using var receiver = new Receiver { Before = _ => PassAsync(seconds) };
         var token = await t.Node.Tenants.CreateTokenAsync(Acme);
         for (var i = 0; i < 2; i++)
             receiver.Subscribe(t.Cluster.CreateClient(o => (o.Tenant, o.Token) = (Acme, token)).Tenants);
-        await PassAsync(30);
+        await PassAsync(10 * seconds);
         Assert.Equal(0, Assert.Single(await t.People.ListSubscriptionsAsync()).Backlog);
         await receiver.AssertEqualAsync(t.Tenant);
     }
@@ -434,6 +603,8 @@ public class SubscriptionTests
     }
 
     private static RecordSet<Person> PeopleOf(Tenant tenant) => tenant.Records("p/", PersonJson.Default.Person);
+
+    private static int LagOf(TenantDirectory tenants) => (int)tenants.Context.Metrics!.SubscriptionLags.Values.Max(entry => entry.Lag()).TotalSeconds;
 
     private static Task PassAsync(double seconds) => Wait.SimulatedAsync(TimeSpan.FromSeconds(seconds), default);
 

@@ -46,7 +46,7 @@ internal sealed class TenantLoad : IDisposable
 
     public long Bytes => Imports.Sum(i => i.Bytes);
 
-    /// <summary>Digest of the tenant's records in the backup, with the elements that were dropped because no key refers to them.</summary>
+    /// <summary>Digest of the tenant's records in the backup, with those that were dropped, such as elements to which no key refers.</summary>
     public ContentDigest Digest
     {
         get
@@ -129,6 +129,9 @@ internal sealed class TenantLoad : IDisposable
     {
         if (record.IsElement)
             return _elements.Route(record);
+        // The default tenant keeps its id and its revisions, so nothing else would show a subscription that it was restored.
+        if (Target.IsDefault && LibraryKeys.IsSubscriptionAnchor(record.Key))
+            return null;
         var import = Imports[Imports.Count == 1 ? 0 : _map.IndexOf(KeyPartitioner.HashOf(record.Key))];
         _elements.AddKey(record, import);
         return import;

@@ -28,10 +28,13 @@ internal sealed partial class Subscriber(
 
     private static readonly TimeSpan BurstPause = TimeSpan.FromMilliseconds(100), Tick = TimeSpan.FromSeconds(1);
 
+    /// <summary>A feed that is silent for longer counts as failing. Its request can have a much longer timeout.</summary>
+    private static readonly TimeSpan LongestSilence = TimeSpan.FromSeconds(10);
+
     private readonly Dictionary<string, (TenantDelivery Delivery, Task Run)> _active = [];
 
-    // Timestamp since which each feed may have missed changes. Guarded by the lock of _active.
-    private readonly Dictionary<Func<Task<ChangedTenants>>, long> _failingFeeds = [];
+    // Guarded by the lock of _active.
+    private readonly Dictionary<Func<Task<ChangedTenants>>, FeedState> _feeds = [];
 
     public string Name => name;
 
@@ -44,11 +47,11 @@ internal sealed partial class Subscriber(
     /// <summary>Limits the batches that are read or handled at a time.</summary>
     public SemaphoreSlim Slots { get; } = new(options.Concurrency);
 
-    /// <summary>True if the default tenant was last seen empty. A restore into it keeps the revisions and the ids of tenant and cluster.</summary>
-    public bool WasDefaultEmpty { get; set; }
+    /// <summary>Returns true if the catalogue has no tenant with a name.</summary>
+    public required Func<string, CancellationToken, Task<bool>> IsDropped { get; init; }
 
-    /// <summary>Last version that was read in the default tenant; null if the receiver has no records of that tenant, as far as is known.</summary>
-    public long? DefaultVersion { get; set; }
+    /// <summary>True if this subscriber has told the receiver that the default tenant has no records, and has seen none since.</summary>
+    public bool IsDefaultEmpty { get; set; }
 
     /// <summary>Runs until the token fires, and then waits for the handlers. Call it once.</summary>
     /// <param name="feeds">Each waits briefly for the next tenants that may have work. Its first calls return all tenants.</param>
@@ -98,15 +101,24 @@ internal sealed partial class Subscriber(
         lock (_active)
         {
             return _active.Select(static pair => (Tenant: (string?)pair.Key, pair.Value.Delivery.Lag))
-                .Concat(_failingFeeds.Values.Select(since => (Tenant: default(string), Lag: Clock.GetElapsedTime(since))))
-                .DefaultIfEmpty().MaxBy(static t => t.Lag);
+                .Append((Tenant: null, Lag: FindFailingFeed() is { } feed ? SilenceOf(feed) : TimeSpan.Zero)).MaxBy(static t => t.Lag);
         }
     }
+
+    private FeedState? FindFailingFeed()
+    {
+        lock (_active)
+            return _feeds.Values.Where(feed => feed.Failure is not null || SilenceOf(feed) > LongestSilence).MaxBy(SilenceOf);
+    }
+
+    private TimeSpan SilenceOf(FeedState feed) => feed.Silence + Clock.GetElapsedTime(feed.AnsweredAt);
 
     private async Task WatchLagAsync(CancellationToken stop)
     {
         while (!stop.IsCancellationRequested)
         {
+            if (FindFailingFeed() is { } feed)
+                Report(null, feed.Failure ?? new UnavailableException(UnavailableCause.Other, "The cluster does not answer the watch."), Tick);
             if (FindFurthest() is var (tenant, lag) && lag > options.MaxLag
                 && $"{(tenant is null ? "the watch of the tenants" : $"tenant {tenant}")} is {(long)lag.TotalSeconds} s behind" is var reason
                 && context.Problems.Report($"lag of subscription {name}", reason, Tick))
@@ -117,16 +129,17 @@ internal sealed partial class Subscriber(
 
     private async Task FollowAsync(Func<Task<ChangedTenants>> feed, CancellationToken stop)
     {
+        NoteFeed(feed, null);
         while (!stop.IsCancellationRequested)
         {
             try
             {
                 var changed = await feed().ConfigureAwait(false);
-                NoteFeed(feed, changed.Problem is { } problem ? new UnavailableException(UnavailableCause.Other, problem) : null);
+                NoteFeed(feed, changed.Problem is { } problem ? new UnavailableException(UnavailableCause.Other, problem) : null, changed.Silence);
                 foreach (var tenants in changed.Names.Chunk(Burst))
                 {
                     // Thousands of reads at once would overload the node.
-                    if (tenants.Count(tenant => Notify(tenant, stop)) > Burst / 2)
+                    if (tenants.Count(tenant => Notify(tenant, changed.Dropped.Contains(tenant), stop)) > Burst / 2)
                         await Clock.DelayAsync(BurstPause, stop).ConfigureAwait(false);
                 }
             }
@@ -139,34 +152,30 @@ internal sealed partial class Subscriber(
         }
     }
 
-    private void NoteFeed(Func<Task<ChangedTenants>> feed, Exception? failure)
+    private void NoteFeed(Func<Task<ChangedTenants>> feed, Exception? failure, TimeSpan silence = default)
     {
         lock (_active)
-        {
-            if (failure is null)
-                _failingFeeds.Remove(feed);
-            else
-                _failingFeeds.TryAdd(feed, Clock.GetTimestamp());
-        }
-
-        if (failure is not null)
-            Report(null, failure, Tick);
+            _feeds[feed] = failure is null ? new(Clock.GetTimestamp(), silence) : _feeds[feed] with { Failure = failure };
     }
 
     /// <summary>Returns true if the tenant was idle.</summary>
-    private bool Notify(string tenant, CancellationToken stop)
+    private bool Notify(string tenant, bool isDropped, CancellationToken stop)
     {
         lock (_active)
         {
             if (_active.TryGetValue(tenant, out var known))
             {
-                known.Delivery.Notify();
+                known.Delivery.Notify(isDropped);
                 return false;
             }
 
             var delivery = new TenantDelivery(this, tenant);
+            delivery.Notify(isDropped);
             _active.Add(tenant, (delivery, Task.Run(() => delivery.RunAsync(stop), CancellationToken.None)));
             return true;
         }
     }
+
+    /// <summary>The last good answer of a feed, with its <see cref="ChangedTenants.Silence"/>, and the failure since then.</summary>
+    private sealed record FeedState(long AnsweredAt, TimeSpan Silence, Exception? Failure = null);
 }

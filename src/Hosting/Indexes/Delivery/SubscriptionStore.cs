@@ -10,10 +10,16 @@ namespace RaftKv.Hosting.Indexes;
 /// <param name="IsDefined">True if writers mark their records.</param>
 /// <param name="Anchor">Revision of the anchor; null if it is missing, or comes from another cluster or tenant.</param>
 /// <param name="State">The progress; null before the first turn.</param>
-internal sealed record SubscriptionView(bool IsDefined, ulong? Anchor, SubscriptionState? State)
+/// <param name="Unmarked">See <see cref="StoredIndexes.Unmarked"/>.</param>
+internal sealed record SubscriptionView(bool IsDefined, ulong? Anchor, SubscriptionState? State, long Unmarked)
 {
-    /// <summary>True if the receiver may have records that no mark corrects, and the resend for that has not begun.</summary>
-    public bool NeedsResend => Anchor is null || State?.Anchor != Anchor;
+    /// <summary>True if the state belongs to the present records.</summary>
+    public bool IsAnchored => Anchor is not null && State?.Anchor == Anchor;
+
+    /// <summary>True if the next turn begins a resend. Writes without a mark let a running resend end first, or it might never end.</summary>
+    public bool NeedsResend => !IsAnchored || (State!.ResendVersion is null && State.Unmarked != Unmarked);
+
+    public bool IsSameTurn(SubscriptionView other) => (IsDefined, Anchor, State) == (other.IsDefined, other.Anchor, other.State);
 }
 
 /// <summary>The requests of one turn of a delivery. They outlast brief outages, and slow down at the quota. Not thread-safe.</summary>
@@ -36,8 +42,9 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
         _steps.RetryAsync(async () => ToView(await Client.GetManyAsync(ViewKeys, default, cancellationToken).ConfigureAwait(false)));
 
     /// <summary>Takes over from all earlier turns, and begins a resend if one is needed. Returns null if the subscription is gone.</summary>
+    /// <param name="highest">A version that the receiver may have. It may have ignored the turns below it, so these cause a resend.</param>
     /// <param name="shouldYield">Gets the stored version. If it returns true, no turn begins, and the result is null.</param>
-    public async Task<SubscriptionView?> BeginTurnAsync(Func<long, bool>? shouldYield = null)
+    public async Task<SubscriptionView?> BeginTurnAsync(long highest = 0, Func<long, bool>? shouldYield = null)
     {
         while (await ReadAsync().ConfigureAwait(false) is { IsDefined: true } view)
         {
@@ -49,8 +56,9 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
                 continue;
             }
 
-            var version = Math.Max((view.State?.Version ?? 0) + 1, Client.WallNow * TimeSpan.MicrosecondsPerMillisecond);
-            var state = view.NeedsResend ? new(version, anchor, version, null) : view.State! with { Version = version };
+            var version = Math.Max(Math.Max(view.State?.Version ?? 0, highest) + 1, Client.WallNow * TimeSpan.MicrosecondsPerMillisecond);
+            var state = view.NeedsResend || view.State!.Version < highest
+                ? new(version, anchor, version, null, view.Unmarked) : view.State with { Version = version };
             if (await TryStoreAsync(view, state).ConfigureAwait(false) is { } begun)
                 return begun;
         }
@@ -126,7 +134,7 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
     private Task<bool> TryPutAsync(SubscriptionView view, byte[] key, byte[] value) => _steps.RetryAsync(() => Client.TransactAsync(
         async transaction =>
         {
-            if (ToView(await transaction.GetManyAsync(ViewKeys).ConfigureAwait(false)) != view)
+            if (!ToView(await transaction.GetManyAsync(ViewKeys).ConfigureAwait(false)).IsSameTurn(view))
                 return false;
             store.PutBeyondQuota(transaction, key, value);
             return true;
@@ -134,8 +142,10 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
         default,
         cancellationToken));
 
-    private SubscriptionView ToView(IReadOnlyList<Entry?> entries) => new(
-        store.Remember(entries[0]).Stored.HasSubscription(name),
-        entries[1] is { } anchor && anchor.Text == Origin ? anchor.Revision : null,
-        SubscriptionState.Read(_keys.State, entries[2]));
+    private SubscriptionView ToView(IReadOnlyList<Entry?> entries)
+    {
+        var stored = store.Remember(entries[0]).Stored;
+        var anchor = entries[1] is { } entry && entry.Text == Origin ? entry.Revision : default(ulong?);
+        return new(stored.HasSubscription(name), anchor, SubscriptionState.Read(_keys.State, entries[2]), stored.Unmarked);
+    }
 }

@@ -18,11 +18,13 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
     private static readonly TimeSpan CollectTime = TimeSpan.FromMilliseconds(50), IdleTime = TimeSpan.FromSeconds(2);
 
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(250), LockTime = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan LongestStay = TimeSpan.FromDays(1);
     private static readonly LockOptions TurnLock = new() { TimeToLive = LockTime, IsBeyondQuota = true };
 
     private readonly Backoff _pauses = new(FirstPause, subscriber.Options.MaxRetryDelay);
     private volatile TaskCompletionSource _change = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile RecordStore? _store;
+    private volatile bool _isListedAsDropped;
 
     // Marks whose records have failed alone. The batches of a pass leave them out, and they are repeated after the pass.
     private readonly OrderedDictionary<byte[], KeyEntry> _refused = new(BytesComparer.Instance);
@@ -35,8 +37,15 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
     private int _pageSize = subscriber.Options.MaxBatchSize;
     private bool _hasPageFailed;
 
-    // Version of this delivery's latest turn.
+    // Place of a resend that a full tenant has refused to store.
+    private (long? ResendVersion, string? Continuation) _unstoredPlace;
+
+    // Version of this delivery's latest turn, and the duration of its latest turn without the lock.
     private long _version;
+    private TimeSpan _turnTime;
+
+    // Highest version that the receiver may have got, as far as this delivery knows.
+    private long _highestVersion;
 
     // Date of the oldest change that this instance knows as undelivered.
     private long _behindSince = NotBehind;
@@ -48,7 +57,11 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
 
     private ClientClock Clock => subscriber.Clock;
 
-    public void Notify() => _change.TrySetResult();
+    public void Notify(bool isDropped)
+    {
+        _isListedAsDropped = isDropped;
+        _change.TrySetResult();
+    }
 
     /// <summary>Runs until the tenant is idle, or the token fires.</summary>
     public async Task RunAsync(CancellationToken stop)
@@ -65,6 +78,8 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
                 }
                 else
                 {
+                    Volatile.Write(ref _behindSince, NotBehind);
+                    await OutlastHighestVersionAsync(stop).ConfigureAwait(false);
                     if (subscriber.TryRemove(tenant))
                         return;
                     pause = CollectTime;
@@ -97,51 +112,73 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
 
     private void NoteBehind(long date) => Volatile.Write(ref _behindSince, Math.Min(_behindSince, date));
 
-    /// <summary>Also stores the subscription if the tenant lacks it.</summary>
+    /// <summary>Waits for a change until the clocks of all instances have passed the highest version, which a flush would erase.</summary>
+    private async Task OutlastHighestVersionAsync(CancellationToken stop)
+    {
+        var left = _store is { } store ? TimeSpan.FromMilliseconds(DateOf(_highestVersion) - store.Client.WallNow) + IdleTime : TimeSpan.Zero;
+        if (left > TimeSpan.Zero)
+            await _change.Task.WaitAsync(left < LongestStay ? left : LongestStay, Clock, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    /// <summary>Also stores the subscription if the tenant lacks it, and tells the receiver of a tenant that cannot store it.</summary>
     private async Task<bool> HasWorkAsync(CancellationToken stop)
     {
         if (subscriber.Options.TenantFilter?.Invoke(tenant) == false)
             return false;
         var store = _store = subscriber.Open(tenant);
         var stored = new SubscriptionStore(store, subscriber.Name, stop);
+        // A turn that begins after the following reads has at least this version.
+        var now = store.Client.WallNow * TimeSpan.MicrosecondsPerMillisecond;
+        // The tenant may be back already.
+        if (_isListedAsDropped && await subscriber.IsDropped(tenant, stop).ConfigureAwait(false))
+        {
+            await SendEmptyAsync(now, stop).ConfigureAwait(false);
+            return false;
+        }
+
+        SubscriptionView view;
         try
         {
-            // A turn that begins after the following reads has at least this version.
-            var now = store.Client.WallNow * TimeSpan.MicrosecondsPerMillisecond;
-            var (view, isDefault) = (await stored.ReadAsync().ConfigureAwait(false), tenant == TenantRecord.Default);
-            // A restore needs the default tenant empty.
-            if (isDefault && !view.IsDefined && store.Cached?.Entry is null && await store.IsEmptyAsync(stop).ConfigureAwait(false))
-            {
-                subscriber.WasDefaultEmpty = true;
-                if (subscriber.DefaultVersion is { } last)
-                {
-                    var version = Math.Max(last + 1, now);
-                    await HandleAsync(() => Task.FromResult(new RawBatch([], [], version, version)), stop).ConfigureAwait(false);
-                    subscriber.DefaultVersion = null;
-                }
-
-                return false;
-            }
-
-            if (isDefault)
-                subscriber.DefaultVersion = Math.Max(view.State?.Version ?? 0, subscriber.DefaultVersion ?? 0);
-            if (!view.IsDefined || (isDefault && subscriber.WasDefaultEmpty))
-            {
-                await store.ResendAsync(subscriber.Name, adds: true, stop).ConfigureAwait(false);
-                if (isDefault)
-                    subscriber.WasDefaultEmpty = false;
-                return true;
-            }
-
-            var marks = (await stored.ReadMarksAsync(1, null).ConfigureAwait(false)).Items;
-            if (marks.Count > 0)
-                NoteBehind(SubscriptionKeys.DateOf(marks[0].Entry));
-            return marks.Count > 0 || view.NeedsResend || view.State!.ResendVersion is not null;
+            view = await stored.ReadAsync().ConfigureAwait(false);
         }
         catch (RaftKvException e) when (Obstacles.Of(e) == Obstacle.NoTenant)
         {
             return false;
         }
+
+        if (tenant == TenantRecord.Default)
+        {
+            // A restore needs the default tenant empty.
+            var isEmpty = !view.IsDefined && store.Cached?.Entry is null && await store.IsEmptyAsync(stop).ConfigureAwait(false);
+            if (isEmpty && !subscriber.IsDefaultEmpty)
+                await SendEmptyAsync(now, stop).ConfigureAwait(false);
+            subscriber.IsDefaultEmpty = isEmpty;
+            if (isEmpty)
+                return false;
+        }
+
+        if (!view.IsDefined)
+            return await store.ResendAsync(subscriber.Name, adds: true, stop).ConfigureAwait(false);
+        if (view.IsAnchored && view.State!.Version < _highestVersion)
+        {
+            // The receiver ignores an instance whose clock is behind. That instance may hold the lock.
+            await stored.BeginTurnAsync(_highestVersion).ConfigureAwait(false);
+            return true;
+        }
+
+        _highestVersion = Math.Max(_highestVersion, view.State?.Version ?? 0);
+        var marks = (await stored.ReadMarksAsync(1, null).ConfigureAwait(false)).Items;
+        if (marks.Count > 0)
+            NoteBehind(SubscriptionKeys.DateOf(marks[0].Entry));
+        return marks.Count > 0 || view.NeedsResend || view.State is not { ResendVersion: null, BehindSince: null };
+    }
+
+    /// <summary>Tells the receiver to drop all records of the tenant.</summary>
+    private Task SendEmptyAsync(long now, CancellationToken stop)
+    {
+        var version = _highestVersion = Math.Max(_highestVersion + 1, now);
+        NoteBehind(DateOf(now));
+        return HandleAsync(() => Task.FromResult(new RawBatch([], [], version, version)), stop);
     }
 
     /// <summary>Delivers until the tenant is idle, or the stored state has changed. Returns false if another instance has the turn.</summary>
@@ -175,7 +212,7 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
         SubscriptionView? view;
         try
         {
-            view = await stored.BeginTurnAsync(hasLock ? null : IsRecentTurnOfOther).ConfigureAwait(false);
+            view = await stored.BeginTurnAsync(_highestVersion, hasLock ? null : IsRecentTurnOfOther).ConfigureAwait(false);
         }
         catch (RaftKvException e) when (Obstacles.Of(e) == Obstacle.Full)
         {
@@ -185,25 +222,52 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
 
         if (view is null)
             return hasLock;
-        _version = view.State!.Version;
-        do
+        _highestVersion = _version = view.State!.Version;
+        NoteBehind(view.State.BehindSince ?? NotBehind);
+        var began = Clock.GetTimestamp();
+        try
         {
-            ForgetChange();
-            if (view.State!.ResendVersion is { } resend)
-                NoteBehind(resend / TimeSpan.MicrosecondsPerMillisecond);
-            if (await SendMarkedAsync(stored, view, turn).ConfigureAwait(false) is not { } count)
-                break;
-            if (view.State.ResendVersion is not null && (!_hasPageFailed || _continuation is null))
-                view = await SendPageAsync(stored, view, turn).ConfigureAwait(false);
-            else if (_continuation is null && !await AwaitNextPassAsync(isIdle: count == 0, turn).ConfigureAwait(false))
-                break;
+            do
+                view = await RunRoundAsync(stored, view, turn).ConfigureAwait(false);
+            while (view is not null && hasLock);
+            return true;
         }
-        while (view is not null && hasLock);
-        return true;
+        catch (Exception e) when (view!.State!.BehindSince is null && _behindSince != NotBehind && !e.IsObstacle() && !turn.IsCancellationRequested)
+        {
+            // Each write renews the date of its mark, so the next instance would see no lag in busy records.
+            await stored.TryStoreAsync(view, view.State with { BehindSince = _behindSince }).ConfigureAwait(false);
+            throw;
+        }
+        finally
+        {
+            _turnTime = hasLock ? TimeSpan.Zero : Clock.GetElapsedTime(began);
+        }
     }
 
+    /// <summary>Delivers a page of marks, and one of a resend. Returns the new view; null if the turn is over.</summary>
+    private async Task<SubscriptionView?> RunRoundAsync(SubscriptionStore stored, SubscriptionView view, CancellationToken turn)
+    {
+        ForgetChange();
+        var state = view.State!;
+        if (state.ResendVersion is { } resend)
+            NoteBehind(DateOf(resend));
+        if (await SendMarkedAsync(stored, view, turn).ConfigureAwait(false) is not { } count)
+            return null;
+        if (state.ResendVersion is not null && (!_hasPageFailed || _continuation is null))
+            return await SendPageAsync(stored, view, turn).ConfigureAwait(false);
+        if (_continuation is not null)
+            return view;
+        Volatile.Write(ref _behindSince, NotBehind);
+        if (state.BehindSince is not null)
+            return await stored.TryStoreAsync(view, state with { BehindSince = null }).ConfigureAwait(false);
+        return await AwaitNextPassAsync(isIdle: count == 0, turn).ConfigureAwait(false) ? view : null;
+    }
+
+    /// <summary>The other instance gets as long as this one has needed, so that slow batches cannot end each other's turns for ever.</summary>
     private bool IsRecentTurnOfOther(long version) =>
-        version != _version && Math.Abs(_store!.Client.WallNow - (version / TimeSpan.MicrosecondsPerMillisecond)) < LockTime.TotalMilliseconds;
+        version != _version && Math.Abs(_store!.Client.WallNow - DateOf(version)) < (LockTime + _turnTime).TotalMilliseconds;
+
+    private static long DateOf(long version) => version / TimeSpan.MicrosecondsPerMillisecond;
 
     /// <summary>Returns false if no change has come.</summary>
     private async Task<bool> AwaitNextPassAsync(bool isIdle, CancellationToken turn)
@@ -222,7 +286,7 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
     private async Task<int?> SendMarkedAsync(SubscriptionStore stored, SubscriptionView view, CancellationToken turn)
     {
         var (marks, isWholePass) = (await stored.ReadMarksAsync(_size, _continuation).ConfigureAwait(false), _continuation is null);
-        KeyEntry[] batch = [.. marks.Items.Where(mark => !_refused.ContainsKey(mark.Key.ToArray()))];
+        KeyEntry[] batch = [.. marks.Items.Where(mark => _refused.Count == 0 || !_refused.ContainsKey(mark.Key.ToArray()))];
         try
         {
             await HandleMarkedAsync(stored, batch, turn).ConfigureAwait(false);
@@ -255,8 +319,6 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
                 return null;
         }
 
-        if (_continuation is null && view.State!.ResendVersion is null)
-            Volatile.Write(ref _behindSince, NotBehind);
         // Only a pass from the first mark on shows that there is none.
         return isWholePass ? marks.Items.Count : Math.Max(marks.Items.Count, 1);
     }
@@ -273,10 +335,11 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
     private static async Task<bool> TryConfirmAsync(SubscriptionStore stored, SubscriptionView view, KeyEntry[] marks)
     {
         // The receiver ignores this batch if it has got one of a later turn, so the marks must stay then.
-        if (await stored.ReadAsync().ConfigureAwait(false) != view)
+        var present = await stored.ReadAsync().ConfigureAwait(false);
+        if (!present.IsSameTurn(view))
             return false;
         await stored.DeleteMarksAsync(marks).ConfigureAwait(false);
-        return true;
+        return !present.NeedsResend;
     }
 
     private int Double(int size) => (int)Math.Min(2L * size, subscriber.Options.MaxBatchSize);
@@ -296,12 +359,22 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
         }
 
         (_pageSize, _hasPageFailed) = (Double(_pageSize), false);
-        return await stored.TryStoreAsync(view, state with { Continuation = next, ResendVersion = next is null ? null : state.ResendVersion })
-            .ConfigureAwait(false);
+        try
+        {
+            _unstoredPlace = default;
+            return await stored.TryStoreAsync(view, state with { Continuation = next, ResendVersion = next is null ? null : state.ResendVersion })
+                .ConfigureAwait(false);
+        }
+        catch (RaftKvException e) when (Obstacles.Of(e) == Obstacle.Full && next is not null)
+        {
+            _unstoredPlace = (state.ResendVersion, next);
+            return view;
+        }
 
         async Task<RawBatch> ReadAsync()
         {
-            var page = await stored.ReadRecordsAsync(_pageSize, state.Continuation).ConfigureAwait(false);
+            var place = _unstoredPlace.ResendVersion == state.ResendVersion ? _unstoredPlace.Continuation : state.Continuation;
+            var page = await stored.ReadRecordsAsync(_pageSize, place).ConfigureAwait(false);
             next = page.Continuation;
             return new(page.Items, [], state.Version, next is null ? state.ResendVersion : null);
         }
