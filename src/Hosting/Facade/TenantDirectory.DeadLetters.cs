@@ -30,9 +30,7 @@ public sealed partial class TenantDirectory
         string queue, string after, TimeSpan time, CancellationToken cancellationToken)
     {
         var began = Context.Clock.GetTimestamp();
-        var names = Context.IsRemote
-            ? await ListAsync(cancellationToken).Select(static tenant => tenant.Name).ToListAsync(cancellationToken).ConfigureAwait(false)
-            : await Parts.Descriptions.ListNamesAsync(cancellationToken).ConfigureAwait(false);
+        var names = await Parts.Descriptions.ListNamesAsync(cancellationToken).ConfigureAwait(false);
         var waiting = names.Where(name => string.CompareOrdinal(name, after) > 0).Order(StringComparer.Ordinal).ToList();
         var (count, failures, next) = (0L, new SortedDictionary<string, RaftKvException>(StringComparer.Ordinal), default(string));
         foreach (var some in waiting.Chunk(RetriesAtATime))

@@ -68,6 +68,7 @@ internal sealed partial class SchemaKeeper(DeclaredSet set, ClientContext contex
 
     private async Task WorkAsync()
     {
+        RequestMetrics.SuppressSpans();
         while (true)
         {
             var (tenant, pauses) = await _due.Reader.ReadAsync(set.Stopping).ConfigureAwait(false);

@@ -26,8 +26,13 @@ internal static class QueueSpans
     public static void RecordReceive(QueueDelivery delivery) => Start(delivery, "receive", "receive", ActivityKind.Client)?.Dispose();
 
     /// <summary>The span continues the trace of the message, unless the workers run within another span.</summary>
-    public static Activity? StartProcess(QueueDelivery delivery) =>
-        Start(delivery, "process", "process", ActivityKind.Consumer, continuesTrace: Activity.Current is not { IsStopped: false });
+    public static Activity? StartProcess(QueueDelivery delivery)
+    {
+        // Workers that a request has started keep its span after its end. All messages without a context would join that trace.
+        if (AreWanted && Activity.Current is { IsStopped: true })
+            Activity.Current = null;
+        return Start(delivery, "process", "process", ActivityKind.Consumer, continuesTrace: Activity.Current is null);
+    }
 
     /// <summary>A settlement begins no trace of its own.</summary>
     public static Activity? StartSettle(QueueDelivery delivery, Settlement settlement) => Activity.Current is null ? null : Start(

@@ -295,8 +295,10 @@ internal sealed class StoredQueue
 
     public bool HasSameKeys(StoredQueue other) => Client.IsSameTenant(other.Client) && Equals(_pin, other._pin) && Prefix == other.Prefix;
 
+    /// <summary>Compares all options, because a delivery has those of the handle that has started its receiver.</summary>
     public override bool Equals(object? obj) => obj is StoredQueue other && HasSameKeys(other)
-        && (Options.MaxAttempts, Options.LeaseTime) == (other.Options.MaxAttempts, other.Options.LeaseTime);
+        && (Options.MaxAttempts, Options.LeaseTime, Options.RetryDelay, Options.MaxRetryDelay)
+            == (other.Options.MaxAttempts, other.Options.LeaseTime, other.Options.RetryDelay, other.Options.MaxRetryDelay);
 
     public override int GetHashCode() => _hash;
 

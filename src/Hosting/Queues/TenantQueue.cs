@@ -330,6 +330,8 @@ public sealed class TenantQueue<T>
         var message = new QueueMessage<T>(delivery, _serializer);
         if (message.ReadError is null || !_stored.HasDeadLetters)
             return message;
+        using var span = QueueSpans.StartProcess(delivery);
+        QueueSpans.SetError(span, new WrongValueException(message.ReadError));
         await delivery.EndAsync(delivery.AfterFailure, _stored.Options.DelayAfter(message.Attempt), message.ReadError).ConfigureAwait(false);
         return null;
     }

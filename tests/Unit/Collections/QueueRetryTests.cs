@@ -37,6 +37,27 @@ public sealed class QueueRetryTests
         Assert.Throws<ArgumentOutOfRangeException>(() => new QueueOptions { MaxRetryDelay = TimeSpan.FromTicks(-1) });
     }
 
+    [Fact]
+    public async Task Workers_that_start_again_during_a_pause_use_their_new_ceiling()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        var (hour, attempts) = (TimeSpan.FromHours(1), 0);
+        var old = cluster.Tenant.Queue("q", new QueueOptions { RetryDelay = hour });
+        await old.PauseAsync();
+        await old.EnqueueAsync("m");
+        await WorkAsync(old, TimeSpan.FromSeconds(0.5));
+        var workers = WorkAsync(cluster.Tenant.Queue("q", new QueueOptions { RetryDelay = hour, MaxRetryDelay = TimeSpan.Zero }), hour / 360);
+        await old.ResumeAsync();
+        await workers;
+        Assert.Equal(5, attempts);
+
+        async Task WorkAsync(TenantQueue<string> queue, TimeSpan time)
+        {
+            using var stop = new CancellationTokenSource(time, Ambient.Time);
+            await queue.ProcessAsync((_, _) => throw new TimeoutException($"{++attempts}"), 1, stop.Token);
+        }
+    }
+
     [ApiFact]
     public async Task A_tenant_that_refuses_the_retry_is_named_and_does_not_stop_the_others()
     {
@@ -55,6 +76,29 @@ public sealed class QueueRetryTests
         Assert.IsType<WrongValueException>(result.Failures["broken"]);
         foreach (var tenant in served)
             Assert.Equal(["other 0 1", "q 1 0"], await tenant.ListQueuesAsync().Select(q => $"{q.Name} {q.Ready} {q.Dead}").ToListAsync());
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_group_without_a_leader_fails_only_its_own_tenants(bool isClient)
+    {
+        await using var cluster = await Hosting.LeaderlessGroup.StartAsync();
+        var tenants = cluster.OpenTenants(isClient);
+        await tenants.Open("healthy").Queue("q").DeadLetters.EnqueueAsync("m");
+        var result = await tenants.RetryDeadLettersAsync("q");
+        Assert.Equal((1, "stuck"), (result.Count, Assert.Single(result.Failures).Key));
+    }
+
+    [Fact]
+    public async Task The_token_of_a_tenant_cannot_retry_in_all_tenants()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        var tenants = cluster.Nodes[0].Node.Tenants;
+        await tenants.CreateAsync("a");
+        var token = await tenants.CreateTokenAsync("a");
+        var client = cluster.CreateClient(o => (o.Tenant, o.Token) = ("a", token));
+        await Assert.ThrowsAsync<ClientAccessException>(() => client.Tenants.RetryDeadLettersAsync("q"));
     }
 
     [Fact]

@@ -1,5 +1,7 @@
 using System.Diagnostics;
 using System.Text;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
@@ -105,6 +107,30 @@ public sealed class QueueTracingTests : IAsyncLifetime, IDisposable
                 .Select(span => $"{span.GetTagItem("messaging.operation.name")} {span.GetTagItem("error.type")}{span.StatusDescription}"));
     }
 
+    [Fact]
+    public async Task A_message_without_a_context_does_not_join_the_request_that_has_started_the_workers()
+    {
+        var workers = Task.CompletedTask;
+        var request = await InRequestAsync(() => Task.FromResult(workers = Queue.ProcessAsync((_, _) => Task.CompletedTask, 1, _stop.Token)));
+        await Queue.EnqueueAsync("m", new() { Id = "own" });
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(1), default);
+        await _stop.CancelAsync();
+        await workers;
+        Assert.NotEqual(request.TraceId, Find("process orders").TraceId);
+    }
+
+    [Fact]
+    public async Task An_attempt_that_cannot_read_its_value_is_a_failed_span_of_the_trace()
+    {
+        await Tenant.GetAsync("ready");
+        var request = await InRequestAsync(() => Queue.EnqueueAsync("no number").AsTask());
+        var numbers = (JsonTypeInfo<int>)JsonSerializerOptions.Web.GetTypeInfo(typeof(int));
+        Assert.Null(await Tenant.Queue("orders", numbers, new QueueOptions { MaxAttempts = 1 }).TryDequeueAsync());
+        var process = Find("process orders");
+        Assert.Equal((request.TraceId, ActivityStatusCode.Error), (process.TraceId, process.Status));
+        Assert.Equal(process.SpanId, Find("dead_letter orders").ParentSpanId);
+    }
+
     [ApiFact]
     public async Task The_context_changes_neither_the_stored_value_nor_the_id_of_the_application()
     {
@@ -183,6 +209,21 @@ public sealed class QueueTracingTests : IAsyncLifetime, IDisposable
         Assert.Empty(_spans.Select(span => span.OperationName));
         await _stop.CancelAsync();
         await Task.WhenAll(workers);
+    }
+
+    /// <summary>A client with the token of one tenant reads the definitions at intervals, also those of Identity's users and roles.</summary>
+    [Fact]
+    public async Task An_idle_client_with_a_declared_record_set_makes_no_spans()
+    {
+        var tenants = _hosts.Cluster.Api().Tenants;
+        await tenants.CreateAsync("own");
+        var token = await tenants.CreateTokenAsync("own");
+        var client = _hosts.Cluster.CreateClient(o => (o.Tenant, o.Token) = ("own", token));
+        using var declared = client.Tenants.DeclareRecords("user/", Web.TestUser.Json, set => set.Index("email", user => user.Email));
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(10), default);
+        _spans.Clear();
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(20), default);
+        Assert.Empty(_spans.Select(span => span.OperationName));
     }
 
     private static async Task<Activity> InRequestAsync(Func<Task> work)
