@@ -1,7 +1,9 @@
 namespace RaftKv.Hosting;
 
 /// <summary>Marks the failures of calls that work in steps. The exception describes the last step, and earlier steps may stay in effect.</summary>
-/// <remarks>A web service answers these with 504, and never as a refusal.</remarks>
+/// <remarks>
+/// Invariant: neither an application's problem details nor the HTTP port calls such a failure a refusal (<c>PartialEffectTests</c>).
+/// </remarks>
 internal static class PartialEffect
 {
     // The released types of these exceptions cannot change.
@@ -11,7 +13,7 @@ internal static class PartialEffect
 
     public static bool IsMarked(Exception failure) => failure.Data.Contains(Key);
 
-    /// <summary>Marks each failure of work that does not know whether one of its steps has taken effect.</summary>
+    /// <summary>Marks each failure of work that follows a step with an effect, or that does not know whether it has had one.</summary>
     public static async Task MarkFailureAsync(Task work)
     {
         try

@@ -74,9 +74,9 @@ public sealed class GroupCatalogue
             map => map.With(DataGroup.New(map.HighestNumber + 1, 0, ReplicaPlanner.ChooseNodes(WithReplicationFactor(map), nodes))),
             cancellationToken).ConfigureAwait(false);
         var group = added.HighestNumber;
-        await AwaitLeaderAsync(group, cancellationToken).ConfigureAwait(false);
+        await PartialEffect.MarkFailureAsync(AwaitLeaderAsync(group, cancellationToken)).ConfigureAwait(false);
         if (weight > 0)
-            await SetWeightAsync(group, weight, cancellationToken).ConfigureAwait(false);
+            await PartialEffect.MarkFailureAsync(SetWeightAsync(group, weight, cancellationToken)).ConfigureAwait(false);
         return group;
     }
 
@@ -151,6 +151,11 @@ public sealed class GroupCatalogue
     {
         CheckRemovable(group, _catalogue.Executor.DefaultRoute);
         await SetWeightAsync(group, 0, cancellationToken).ConfigureAwait(false);
+        await PartialEffect.MarkFailureAsync(RemoveWhenEmptyAsync(group, cancellationToken)).ConfigureAwait(false);
+    }
+
+    private async Task RemoveWhenEmptyAsync(uint group, CancellationToken cancellationToken)
+    {
         while (true)
         {
             var held = await _tenants.Moves.CountHeldAsync(group, cancellationToken).ConfigureAwait(false);

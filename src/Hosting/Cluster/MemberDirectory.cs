@@ -105,7 +105,7 @@ public sealed class MemberDirectory
     private async Task<int> UpgradeUnrecordedAsync(CancellationToken cancellationToken)
     {
         await Upgrade.BeginAsync(cancellationToken).ConfigureAwait(false);
-        return await Upgrade.AwaitAsync(cancellationToken).ConfigureAwait(false);
+        return await PartialEffect.MarkFailureAsync(Upgrade.AwaitAsync(cancellationToken)).ConfigureAwait(false);
     }
 
     /// <summary>Removes a member, which can be dead. The member is drained first. Its number is not reused, its name can be.</summary>
@@ -130,7 +130,7 @@ public sealed class MemberDirectory
     private async Task RemoveUnrecordedAsync(string name, IProgress<string>? progress, CancellationToken cancellationToken)
     {
         await DrainAsync(name, cancellationToken: cancellationToken).ConfigureAwait(false);
-        await _removal.RemoveAsync(name, progress, cancellationToken).ConfigureAwait(false);
+        await PartialEffect.MarkFailureAsync(_removal.RemoveAsync(name, progress, cancellationToken)).ConfigureAwait(false);
     }
 
     /// <summary>Removes a dead member although some of its groups have no majority without it. This cannot be undone.</summary>

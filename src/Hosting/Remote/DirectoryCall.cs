@@ -38,6 +38,10 @@ internal sealed record DirectoryReply
     /// <summary>The cause if the error is an <see cref="UnavailableException"/>. Version 0.4 sends none, and ignores it.</summary>
     public UnavailableCause Cause { get; init; }
 
+    /// <summary>True if earlier steps of the failed call may stay (<see cref="PartialEffect"/>). Version 0.5 sends none, and ignores it.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsPartial { get; init; }
+
     /// <summary>The message of the exception, or a new token.</summary>
     public string? Text { get; init; }
 

@@ -22,6 +22,11 @@ internal sealed class MoveRequests(Catalogue catalogue, TenantPartitions partiti
     private async Task MoveUnrecordedAsync(string name, int partition, uint? group, CancellationToken cancellationToken)
     {
         var move = await BeginAsync(name, partition, group, dryRun: false, cancellationToken).ConfigureAwait(false);
+        await PartialEffect.MarkFailureAsync(AwaitArrivalAsync(name, partition, move, cancellationToken)).ConfigureAwait(false);
+    }
+
+    private async Task AwaitArrivalAsync(string name, int partition, PartitionMoveRecord move, CancellationToken cancellationToken)
+    {
         if (move.IsCancelled)
             throw new GroupChangeException(
                 $"Group {move.From} does not answer, so it is not known yet whether partition {partition} of tenant {name} stays there. "
@@ -59,6 +64,12 @@ internal sealed class MoveRequests(Catalogue catalogue, TenantPartitions partiti
         {
             // The catalogue has the request: the leader of the meta group repeats it until the group answers.
             return begun;
+        }
+        catch (RaftKvException e)
+        {
+            // The request has changed whether the partition is pinned.
+            PartialEffect.Mark(e);
+            throw;
         }
 
         async Task<PartitionMoveRecord> PrepareAsync(CatalogueUpdate update)

@@ -155,7 +155,7 @@ internal sealed class TenantAdministration(
         if (catalogue.Executor.FeatureLevel < PartitionQuota.ElementsLevel && LacksLevelFor(Next(present)))
             await WaitForLevelAsync(cancellationToken).ConfigureAwait(false);
         await records.ChangeAsync(tenant, Changed, cancellationToken).ConfigureAwait(false);
-        await databases.FollowTenantAsync(present.Id, cancellationToken).ConfigureAwait(false);
+        await PartialEffect.MarkFailureAsync(databases.FollowTenantAsync(present.Id, cancellationToken)).ConfigureAwait(false);
 
         TenantSettings Next(TenantRecord record) =>
             change(TenantRules.SettingsOf(record)) ?? throw new ArgumentException("The delegate returned no settings.", nameof(change));
@@ -208,7 +208,7 @@ internal sealed class TenantAdministration(
             return false;
         }
 
-        await databases.FollowTenantAsync(record.Id, cancellationToken).ConfigureAwait(false);
+        await PartialEffect.MarkFailureAsync(databases.FollowTenantAsync(record.Id, cancellationToken)).ConfigureAwait(false);
         return true;
     }
 }

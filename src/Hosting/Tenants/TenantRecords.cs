@@ -19,7 +19,7 @@ internal sealed class TenantRecords(Catalogue catalogue, TenantPartitions partit
         var first = 0u;
         var isAdded = await catalogue.UpdateAsync(PrepareAsync, cancellationToken).ConfigureAwait(false);
         if (isAdded)
-            await pending.FinishAsync(TenantChange.Of(name, record), cancellationToken).ConfigureAwait(false);
+            await InformGroupsAsync(TenantChange.Of(name, record), cancellationToken).ConfigureAwait(false);
         return isAdded;
 
         async Task PrepareAsync(CatalogueUpdate update)
@@ -60,7 +60,7 @@ internal sealed class TenantRecords(Catalogue catalogue, TenantPartitions partit
     {
         var (written, _) = await catalogue.UpdateAsync(PrepareAsync, cancellationToken).ConfigureAwait(false);
         if (written is not null)
-            await pending.FinishAsync(written, cancellationToken).ConfigureAwait(false);
+            await InformGroupsAsync(written, cancellationToken).ConfigureAwait(false);
 
         async Task<TenantChange?> PrepareAsync(CatalogueUpdate update)
         {
@@ -93,7 +93,7 @@ internal sealed class TenantRecords(Catalogue catalogue, TenantPartitions partit
         var tenant = new PinnedRecord(catalogue, name);
         var (removed, _) = await catalogue.UpdateAsync(PrepareAsync, cancellationToken).ConfigureAwait(false);
         if (removed is not null)
-            await pending.FinishAsync(DropOf(name, removed), cancellationToken).ConfigureAwait(false);
+            await InformGroupsAsync(DropOf(name, removed), cancellationToken).ConfigureAwait(false);
         return removed;
 
         async Task<TenantRecord?> PrepareAsync(CatalogueUpdate update)
@@ -111,7 +111,7 @@ internal sealed class TenantRecords(Catalogue catalogue, TenantPartitions partit
         await AddRemovalAsync(update, name, entry, cancellationToken).ConfigureAwait(false);
         if (await catalogue.TryWriteAsync(update, cancellationToken).ConfigureAwait(false) == 0)
             return false;
-        await pending.FinishAsync(DropOf(name, entry.Record), cancellationToken).ConfigureAwait(false);
+        await InformGroupsAsync(DropOf(name, entry.Record), cancellationToken).ConfigureAwait(false);
         return true;
     }
 
@@ -136,6 +136,10 @@ internal sealed class TenantRecords(Catalogue catalogue, TenantPartitions partit
     }
 
     private static TenantChange DropOf(string name, TenantRecord record) => TenantChange.Of(name, record) with { IsDrop = true };
+
+    /// <summary>The catalogue has the change, so it stays after a failure, and another node completes it.</summary>
+    private Task InformGroupsAsync(TenantChange change, CancellationToken cancellationToken) =>
+        PartialEffect.MarkFailureAsync(pending.FinishAsync(change, cancellationToken));
 
     private async Task AddRemovalAsync(CatalogueUpdate update, string name, Stored<TenantRecord> entry, CancellationToken cancellationToken)
     {

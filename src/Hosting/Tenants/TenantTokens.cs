@@ -198,8 +198,13 @@ internal sealed class TenantTokens(Catalogue catalogue, NamedTokens namedTokens,
     {
         var pinned = new PinnedRecord(catalogue, TenantRules.CheckName(name));
         await records.ChangeAsync(pinned, record => record with { TokenHashes = [] }, cancellationToken).ConfigureAwait(false);
-        var (tenant, _) = await pinned.GetAsync(cancellationToken).ConfigureAwait(false);
-        await namedTokens.RemoveAllAsync(t => NamedTokens.IsOf(t, tenant.Id), cancellationToken).ConfigureAwait(false);
+        await PartialEffect.MarkFailureAsync(RemoveNamedAsync()).ConfigureAwait(false);
+
+        async Task RemoveNamedAsync()
+        {
+            var (tenant, _) = await pinned.GetAsync(cancellationToken).ConfigureAwait(false);
+            await namedTokens.RemoveAllAsync(t => NamedTokens.IsOf(t, tenant.Id), cancellationToken).ConfigureAwait(false);
+        }
     }
 
     private static void CheckTokenName(string name)

@@ -1,4 +1,5 @@
 using System.Globalization;
+using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Tenants;
 
@@ -32,7 +33,7 @@ internal static class GroupApi
             await groups.SetReplicationFactorAsync(
                 ApiResponse.ParseJson<GroupsRequest>(context, await ApiResponse.ReadAsync(context) ?? []).ReplicationFactor,
                 context.RequestAborted);
-            return await ListAsync(context, groups);
+            return await PartialEffect.MarkFailureAsync(ListAsync(context, groups));
         })).WithMetadata(new RouteDescription("setReplicationFactor", "Sets the number of nodes that hold each group.", typeof(List<GroupSummary>))
         {
             Body = typeof(GroupsRequest),
@@ -72,8 +73,16 @@ internal static class GroupApi
         var weight = request.Weight ?? 1;
         if (ApiResponse.IsTrue(context, RouteParameter.DryRun.Name))
             return await PlanAsync(context, groups, null, weight);
-        var added = await groups.AddAsync(weight, context.RequestAborted);
-        return ApiResponse.Created(await groups.DescribeAsync(added, context.RequestAborted));
+        try
+        {
+            var added = await groups.AddAsync(weight, context.RequestAborted);
+            return ApiResponse.Created(await PartialEffect.MarkFailureAsync(groups.DescribeAsync(added, context.RequestAborted)));
+        }
+        catch (UnavailableException e) when (PartialEffect.IsMarked(e))
+        {
+            // Status 503 invites a repetition, which would add another group.
+            throw new ProblemException(ProblemCode.OutcomeUnknown, Problem.Of(e).Detail);
+        }
     }
 
     private static async Task<(int Status, byte[] Body)> ChangeAsync(HttpContext context, GroupCatalogue groups, uint group)
@@ -84,8 +93,12 @@ internal static class GroupApi
         if (request.Leader is { } leader)
             await groups.TransferLeadershipAsync(group, leader.Length == 0 ? null : leader, context.RequestAborted);
         if (request.Weight is { } weight)
-            await groups.SetWeightAsync(group, weight, context.RequestAborted);
-        return await DescribeAsync(context, groups, group);
+        {
+            var weighing = groups.SetWeightAsync(group, weight, context.RequestAborted);
+            await (request.Leader is null ? weighing : PartialEffect.MarkFailureAsync(weighing));
+        }
+
+        return await PartialEffect.MarkFailureAsync(DescribeAsync(context, groups, group));
     }
 
     private static async Task<(int Status, byte[] Body)> RemoveAsync(HttpContext context, GroupCatalogue groups, uint group)

@@ -1,3 +1,4 @@
+using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
 
 namespace RaftKv.AspNetCore.Http;
@@ -53,7 +54,7 @@ internal static class NodeApi
     private static async Task<(int Status, byte[] Body)> DrainAsync(HttpContext context, MemberDirectory members, string name, bool drain)
     {
         await members.DrainAsync(name, drain, context.RequestAborted);
-        return await ListAsync(context, members);
+        return await PartialEffect.MarkFailureAsync(ListAsync(context, members));
     }
 
     private static async Task<(int Status, byte[] Body)> ListAsync(HttpContext context, MemberDirectory members) =>

@@ -1,3 +1,4 @@
+using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Tenants;
 
@@ -26,7 +27,7 @@ internal static class TenantApi
         app.MapPut("/v1/tenants/{name}", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
             await tenants.CreateAsync(name, (await ReadAsync(context)).Over(new TenantSettings()), context.RequestAborted);
-            return ApiResponse.Created(await tenants.DescribeAsync(name, context.RequestAborted));
+            return ApiResponse.Created(await PartialEffect.MarkFailureAsync(tenants.DescribeAsync(name, context.RequestAborted)));
         })).WithMetadata(new RouteDescription("createTenant", "Creates a tenant.")
         {
             Body = typeof(TenantRequest),
@@ -35,7 +36,7 @@ internal static class TenantApi
         app.MapPatch("/v1/tenants/{name}", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
             await tenants.AlterAsync(name, (await ReadAsync(context)).Over, context.RequestAborted);
-            return ApiResponse.Ok(await tenants.DescribeAsync(name, context.RequestAborted));
+            return ApiResponse.Ok(await PartialEffect.MarkFailureAsync(tenants.DescribeAsync(name, context.RequestAborted)));
         })).WithMetadata(new RouteDescription("changeTenant", "Changes settings of a tenant.", typeof(TenantDescription))
         {
             Body = typeof(TenantRequest),

@@ -123,8 +123,8 @@ internal static class QueueApi
         var after = Encoding.UTF8.GetString(query.BytesOf(After.Name) ?? []);
         var (result, next) = await ApiResponse.LimitTimeAsync(
             late => tenants.RetryDeadLettersAsync(queue, after, PageTime, late), "some dead letters are left", context.RequestAborted);
-        return ApiResponse.Ok(
-            new TenantsRetryResponse(result.Count, [.. result.Failures.Select(static f => new FailedRetry(f.Key, f.Value.Message))], next));
+        var failures = result.Failures.Select(static failure => new FailedRetry(failure.Key, Problem.Of(failure.Value).Detail));
+        return ApiResponse.Ok(new TenantsRetryResponse(result.Count, [.. failures], next));
     });
 
     private static TenantQueue<string> Open(HttpContext context, Tenant tenant, ByteQuery query)
@@ -165,7 +165,7 @@ internal static class QueueApi
             RequestNotes.SetWriteRole(context, WriteRole.Middle);
             throw;
         }
-        catch (RaftKvException e) when (retried > 0 && Problem.Of(e).Outcome == ProblemOutcome.Refused)
+        catch (RaftKvException e) when (PartialEffect.IsMarked(e))
         {
             throw new ProblemException(ProblemCode.NotFinished, $"{retried} dead letters are back in the queue. The next step failed: {e.Message}");
         }

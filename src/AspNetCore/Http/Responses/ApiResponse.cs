@@ -134,9 +134,12 @@ internal static class ApiResponse
         {
             return await wait(either.Token);
         }
-        catch (OperationCanceledException) when (stopping.IsCancellationRequested && !context.RequestAborted.IsCancellationRequested)
+        catch (OperationCanceledException e) when (stopping.IsCancellationRequested && !context.RequestAborted.IsCancellationRequested)
         {
-            throw new UnavailableException(UnavailableCause.Stopping, "This node is stopping. Repeat the request at another node.");
+            var failure = new UnavailableException(UnavailableCause.Stopping, "This node is stopping. Repeat the request at another node.");
+            if (PartialEffect.IsMarked(e))
+                PartialEffect.Mark(failure);
+            throw failure;
         }
     }
 

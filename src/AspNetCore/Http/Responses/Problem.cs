@@ -54,23 +54,14 @@ internal sealed record Problem(ProblemCode Code, string Detail)
     public LockState? Lock { get; init; }
 
     /// <summary>Returns the problem that an exception of the API describes.</summary>
-    public static Problem Of(Exception failure) => failure switch
-    {
-        ProblemException e => e.Problem,
-        JsonException e => new(ProblemCode.InvalidRequest, $"the body is invalid: {e.Message}"),
-        OutcomeUnknownException e => new(ProblemCode.OutcomeUnknown, e.Message) { Request = e.Request.Session == 0 ? null : e.Request.ToString() },
-        // The codes of passing failures promise that nothing was changed, or name a single write.
-        PartialDeleteException e => Of(e.Failure) is { CanRetry: false, Outcome: ProblemOutcome.Refused } lasting
-            ? lasting with { Detail = e.Message, Outcome = ProblemOutcome.Unknown } : new(ProblemCode.NotFinished, e.Message),
-        PartialLoadException e => new(ProblemCode.OutcomeUnknown, e.Message),
-        ImportException e => e.Cause.IsOutage() ? new(ProblemCode.NotFinished, e.Message)
-            : new(ProblemCode.InvalidRequest, e.Message) { Outcome = ProblemOutcome.Unknown },
-        UnavailableException { MayLeaveClaim: true } => new(
-            ProblemCode.OutcomeUnknown, "The cluster has not confirmed the lock or lease. A grant ends with its time to live at the latest."),
-        BadHttpRequestException { StatusCode: StatusCodes.Status413PayloadTooLarge } => new(ProblemCode.TooLong, failure.Message),
-        BadHttpRequestException e => new(ProblemCode.InvalidRequest, e.Message) { Status = e.StatusCode },
-        _ => new(CodeOf(failure), failure.Message.Split(" (Parameter ")[0]) { Cause = (failure as UnavailableException)?.Cause },
-    };
+    /// <remarks>After earlier steps of a call, the code is that of the last step, because released clients decide by it.</remarks>
+    public static Problem Of(Exception failure) => OfLastStep(failure) is var problem && PartialEffect.IsMarked(failure)
+        ? problem with
+        {
+            Outcome = ProblemOutcome.Unknown,
+            Detail = problem.Detail.Replace("Nothing was changed.", "Earlier steps stay in effect.", StringComparison.Ordinal),
+        }
+        : problem;
 
     /// <summary>Writes the response. Names from the request cannot break the line of text.</summary>
     public Task WriteAsync(HttpContext context)
@@ -101,6 +92,24 @@ internal sealed record Problem(ProblemCode Code, string Detail)
         var text = accepted.Where(Text.IsSubsetOf).OrderBy(a => a.MatchesAllTypes).ThenBy(a => a.MatchesAllSubTypes).FirstOrDefault();
         return problem > 0 && problem >= (text is null ? 0 : text.Quality ?? 1);
     }
+
+    private static Problem OfLastStep(Exception failure) => failure switch
+    {
+        ProblemException e => e.Problem,
+        JsonException e => new(ProblemCode.InvalidRequest, $"the body is invalid: {e.Message}"),
+        OutcomeUnknownException e => new(ProblemCode.OutcomeUnknown, e.Message) { Request = e.Request.Session == 0 ? null : e.Request.ToString() },
+        // The codes of passing failures promise that nothing was changed, or name a single write.
+        PartialDeleteException e => Of(e.Failure) is { CanRetry: false, Outcome: ProblemOutcome.Refused } lasting
+            ? lasting with { Detail = e.Message, Outcome = ProblemOutcome.Unknown } : new(ProblemCode.NotFinished, e.Message),
+        PartialLoadException e => new(ProblemCode.OutcomeUnknown, e.Message),
+        ImportException e => e.Cause.IsOutage() ? new(ProblemCode.NotFinished, e.Message)
+            : new(ProblemCode.InvalidRequest, e.Message) { Outcome = ProblemOutcome.Unknown },
+        UnavailableException { MayLeaveClaim: true } => new(
+            ProblemCode.OutcomeUnknown, "The cluster has not confirmed the lock or lease. A grant ends with its time to live at the latest."),
+        BadHttpRequestException { StatusCode: StatusCodes.Status413PayloadTooLarge } => new(ProblemCode.TooLong, failure.Message),
+        BadHttpRequestException e => new(ProblemCode.InvalidRequest, e.Message) { Status = e.StatusCode },
+        _ => new(CodeOf(failure), failure.Message.Split(" (Parameter ")[0]) { Cause = (failure as UnavailableException)?.Cause },
+    };
 
     private static ProblemCode CodeOf(Exception failure) => failure switch
     {

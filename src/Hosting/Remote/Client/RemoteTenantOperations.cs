@@ -91,7 +91,12 @@ internal sealed class RemoteTenantOperations(RemoteExecutor executor, Catalogue 
             throw new OutcomeUnknownException($"The outcome is not known: {request.Reason}. Repeat the call.", default);
         TenantChecks.ThrowUnlessCompleted(request);
         var reply = JsonSerializer.Deserialize(request.Result.Span, DirectoryJson.Default.DirectoryReply)!;
-        return reply.Error is null ? reply : throw ToException(reply.Error, reply.Cause, reply.Text!, call);
+        if (reply.Error is null)
+            return reply;
+        var failure = ToException(reply.Error, reply.Cause, reply.Text!, call);
+        if (reply.IsPartial)
+            PartialEffect.Mark(failure);
+        throw failure;
     }
 
     private static Exception ToException(string type, UnavailableCause cause, string message, DirectoryCall call) => type switch

@@ -22,8 +22,13 @@ internal sealed class DirectoryCalls(LocalTenantOperations tenants, AuditTrail? 
         catch (Exception e) when (e is RaftKvException or ArgumentException)
         {
             record?.End(e.Message);
-            var cause = (e as UnavailableException)?.Cause ?? UnavailableCause.Other;
-            return new() { Error = e is ArgumentException ? nameof(ArgumentException) : e.GetType().Name, Cause = cause, Text = e.Message };
+            return new()
+            {
+                Error = e is ArgumentException ? nameof(ArgumentException) : e.GetType().Name,
+                Cause = (e as UnavailableException)?.Cause ?? UnavailableCause.Other,
+                IsPartial = PartialEffect.IsMarked(e),
+                Text = e.Message,
+            };
         }
     }
 

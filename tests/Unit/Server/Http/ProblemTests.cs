@@ -91,6 +91,19 @@ public sealed class ProblemTests
         Assert.Equal(outcome == "unknown", problem.TryGetProperty("request", out _));
     }
 
+    /// <summary>A write informs the tenant's group, and a read describes the tenant for the response.</summary>
+    [Theory]
+    [InlineData("PUT", "/v1/tenants/new", OperationKind.Write)]
+    [InlineData("PUT", "/v1/tenants/new", OperationKind.Read)]
+    [InlineData("PATCH", Tenant, OperationKind.Read)]
+    public async Task A_failure_after_the_change_of_a_tenant_is_no_refusal(string method, string path, OperationKind failing)
+    {
+        await using var node = await HttpNode.StartAsync();
+        node.Executor.Fault = operation =>
+            operation.Kind == failing && operation.Route != PartitionRoute.Catalogue ? (OperationStatus.Unavailable, "a test stops it") : null;
+        Assert.Equal((503, "unavailable", "unknown", true), Read(await ReadAsync(node, method, path, "{\"weight\":7}")));
+    }
+
     [Fact]
     public async Task A_held_lock_is_in_the_problem()
     {

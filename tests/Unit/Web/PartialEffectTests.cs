@@ -1,0 +1,83 @@
+using Microsoft.AspNetCore.Builder;
+using RaftKv.AspNetCore.Http;
+using RaftKv.Hosting;
+using RaftKv.Hosting.Tenants;
+using RaftKv.Testing;
+using RaftKv.Tests.Harness;
+using Xunit;
+using LeaderlessGroup = RaftKv.Tests.Unit.Hosting.LeaderlessGroup;
+
+namespace RaftKv.Tests.Unit.Web;
+
+/// <summary>Calls of administration that fail after their first step, as an application and the HTTP port answer them.</summary>
+[Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
+public sealed class PartialEffectTests
+{
+    private const string Unknown = "504 unknown Unknown", Refused = "503 refused Refused";
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_change_of_a_tenant_that_is_in_the_catalogue_is_not_called_refused(bool isClient)
+    {
+        await using var cluster = await LeaderlessGroup.StartAsync();
+        var (node, tenants) = (cluster.Running, cluster.OpenTenants(isClient));
+        Assert.Equal(Unknown, await AnswerAsync(node, tenants.CreateAsync("new", new TenantSettings { Partitions = 16 })));
+        Assert.Equal(Unknown, await AnswerAsync(node, tenants.AlterAsync("stuck", settings => settings with { Weight = 7 })));
+        Assert.Equal(Unknown, await AnswerAsync(node, tenants.CreateTokenAsync("stuck")));
+        Assert.Equal(Unknown, await AnswerAsync(node, tenants.RevokeTokensAsync("stuck")));
+        Assert.Equal(Refused, await AnswerAsync(node, tenants.DescribeAsync("stuck")));
+        Assert.Equal(Unknown, await AnswerAsync(node, tenants.DropAsync("stuck")));
+        Assert.Equal(["default", "healthy", "new"], await node.Node.Tenants.Parts.Descriptions.ListNamesAsync(default));
+        Assert.Equal("409 refused Refused", await AnswerAsync(node, tenants.CreateAsync("healthy")));
+    }
+
+    [Fact]
+    public async Task A_removal_or_a_move_that_has_begun_is_not_called_refused()
+    {
+        await using var cluster = await LeaderlessGroup.StartAsync();
+        var (node, api) = (cluster.Running, cluster.Running.Node);
+        var moving = api.Tenants.MoveAsync("healthy", 0, LeaderlessGroup.Group);
+        await Wait.UntilAsync(async () => await api.Tenants.ListMovesAsync().AnyAsync());
+        Assert.Equal(Unknown, await AnswerAsync(node, api.Members.RemoveAsync(cluster.Dead.Name)));
+        Assert.Equal(cluster.Dead.Name, Assert.Single(await api.Members.ListAsync(), member => member.Draining).Name);
+        var removing = api.Groups.RemoveAsync(LeaderlessGroup.Group);
+        await Wait.UntilAsync(async () => (await api.Groups.ListAsync()).Any(group => group.Weight == 0));
+        node.CutOff();
+        Assert.Equal((Unknown, Unknown), (await AnswerAsync(node, moving), await AnswerAsync(node, removing)));
+        Assert.Equal(Refused, await AnswerAsync(node, api.Groups.AddAsync()));
+    }
+
+    [Fact]
+    public async Task A_group_that_was_added_without_its_weight_is_not_called_refused()
+    {
+        await using var cluster = await TestCluster.StartAsync(3, o => o.Groups = 1);
+        var node = cluster.Nodes[0];
+        var adding = node.Node.Groups.AddAsync();
+        await Wait.UntilAsync(async () => (await node.Node.Groups.ListAsync()).Count == 2);
+        node.CutOff();
+        Assert.Equal(Unknown, await AnswerAsync(node, adding));
+    }
+
+    [Fact]
+    public async Task The_HTTP_port_does_not_invite_the_repetition_of_an_added_group()
+    {
+        await using var cluster = await TestCluster.StartAsync(3, o => o.Groups = 1);
+        var node = cluster.Nodes[0];
+        await using var port = await MemoryService.StartAsync(node, _ => { }, app => GroupApi.Map(app, node.Node.Groups));
+        var adding = port.SendAsync("/v1/groups", new { weight = 1 });
+        await Wait.UntilAsync(async () => (await node.Node.Groups.ListAsync()).Count == 2);
+        node.CutOff();
+        Assert.Equal(504, (await adding).Status);
+    }
+
+    /// <summary>Returns the status and outcome that an application answers, and the outcome of the HTTP port.</summary>
+    private static async Task<string> AnswerAsync(TestNode node, Task call)
+    {
+        var failure = await Assert.ThrowsAnyAsync<RaftKvException>(() => call);
+        await using var service = await MemoryService.StartAsync(node, _ => { }, app => app.MapGet("/", () => call));
+        var answer = await service.SendAsync("/");
+        return $"{answer.Status} {answer["outcome"]} {Problem.Of(failure).Outcome}";
+    }
+}
