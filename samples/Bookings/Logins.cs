@@ -39,7 +39,8 @@ internal static class Logins
     private static async Task<IResult?> TryReserveAsync(HttpContext http)
     {
         var (accounts, name) = (AccountsOf(http), CustomerOf(http));
-        if (!TenantDirectory.IsName(name) || name == "default")
+        // The operators' routes would hide those of a customer "raftkv".
+        if (!TenantDirectory.IsName(name) || name is "default" or "raftkv")
             return Results.Problem("The name is not allowed.", statusCode: StatusCodes.Status400BadRequest);
         // A tenant can exist without an owner, as a restored copy does.
         var exists = await ExistsAsync(http.RequestServices.GetRequiredService<TenantDirectory>(), name);

@@ -27,6 +27,14 @@ internal sealed class Office(Tenant tenant)
         return Results.NoContent();
     }
 
+    /// <summary>The count is part of the transaction, so no booking outlives its member.</summary>
+    public async Task<IResult> DeleteMemberAsync(string id) => await tenant.TransactAsync(async tx =>
+    {
+        if (await _bookings.In(tx).CountAsync("member", IndexRange.Of(id)) is > 0 and var count)
+            return Conflict($"The member still has bookings: {count}.");
+        return await _members.In(tx).DeleteAsync(id) ? Results.NoContent() : Results.NotFound();
+    });
+
     public async Task<IResult> FindMemberAsync(string email) =>
         await _members.FindAsync("email", email) is { } found ? Results.Ok(new Item<Member>(found.Key, found.Value)) : Results.NotFound();
 
@@ -43,6 +51,9 @@ internal sealed class Office(Tenant tenant)
         var page = await _members.GetPageAsync("team", IndexRange.Of(team, Role.Regular), new() { Limit = PageSize, Continuation = after });
         return new(page.Items.Select(item => new Item<Member>(item.Key, item.Value)), page.Continuation);
     }
+
+    /// <summary>Counts the members of a team, without its guests.</summary>
+    public ValueTask<long> CountTeamAsync(string team) => _members.CountAsync("team", IndexRange.Of(team, Role.Regular));
 
     /// <summary>Lists the bookings of a member, the latest start first.</summary>
     public async Task<Page<Booking>> ListBookingsAsync(string member, string? after)

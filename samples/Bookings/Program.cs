@@ -22,6 +22,7 @@ builder.Services.AddRaftKvRecords("booking/", BookingsJson.Default.Booking, set 
     .Index("room", booking => booking.Room, booking => booking.End)
     .Index("member", booking => booking.Member, booking => booking.Start));
 MemberSearch.AddTo(builder);
+builder.Services.AddHealthChecks().AddRaftKv().AddRaftKvServices();
 
 // The path names the customer, so each of its routes needs RequireOwner.
 builder.Services.AddTenantResolver(services => (string?)services.GetRequiredService<IHttpContextAccessor>().HttpContext?.GetRouteValue("customer"));
@@ -32,6 +33,12 @@ builder.Services.AddRaftKvWorkers(Office.ReminderQueue, BookingsJson.Default.Boo
 var app = builder.Build();
 app.UseExceptionHandler();
 app.UseLogins();
+app.MapHealthChecks("/health/node", new() { Predicate = check => check.Name == "raftkv" });
+app.MapHealthChecks("/health/services", new() { Predicate = check => check.Name == "raftkv-services" });
+
+// The console, and the routes for the command raftkv, such as those of a rollback.
+if (app.Configuration["OperatorKey"] is { Length: > 0 } operatorKey)
+    app.MapRaftKv("/raftkv").AllowTokens(operatorKey);
 
 app.MapPut("/{customer}", async (string customer, TenantDirectory tenants) =>
 {
@@ -49,8 +56,10 @@ app.MapPut("/{customer}", async (string customer, TenantDirectory tenants) =>
 
 var routes = app.MapGroup("/{customer}").RequireOwner();
 routes.MapPut("/members/{id}", (string id, Member member, Office office) => office.PutMemberAsync(id, member));
+routes.MapDelete("/members/{id}", (string id, Office office) => office.DeleteMemberAsync(id));
 routes.MapGet("/members", (string? after, Office office) => office.ListMembersAsync(after));
 routes.MapGet("/teams/{team}", (string team, string? after, Office office) => office.ListTeamAsync(team, after));
+routes.MapGet("/teams/{team}/size", (string team, Office office) => office.CountTeamAsync(team));
 routes.MapGet("/search", (string words, CurrentTenant customer, MemberSearch search) => search.Find(customer.Name, words));
 routes.MapGet("/emails/{email}", (string email, Office office) => office.FindMemberAsync(email));
 routes.MapGet("/members/{id}/bookings", (string id, string? after, Office office) => office.ListBookingsAsync(id, after));

@@ -23,4 +23,5 @@ internal sealed record Page<T>(IEnumerable<Item<T>> Items, string? Next);
 [JsonSerializable(typeof(Page<Member>))]
 [JsonSerializable(typeof(Page<Booking>))]
 [JsonSerializable(typeof(Page<string>))]
+[JsonSerializable(typeof(long))]
 internal sealed partial class BookingsJson : JsonSerializerContext;

@@ -41,6 +41,7 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
         await MissingIndexesAdmitNoDuplicateAsync();
         await OldMembersAreRewrittenAndFoundByTheirDefaultsAsync();
         await BookingsAreCheckedAndRemindedAsync();
+        await OnlyMembersWithoutBookingsAreDeletedAsync();
         await ImportAsync();
 
         await Task.WhenAll([CauseFaultsAsync(), .. Enumerable.Range(0, Callers).Select(CallAsync)]);
@@ -145,6 +146,7 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
         await old.Records("member/", TypeOf<JsonElement>())
             .PutAsync("ada", JsonElement.Parse("""{"name":" Ada","email":"ada@example.com","teams":["red","blue"]}"""));
         Assert.Equal(" Ada", Assert.Single(await ReadPagesAsync<Member>("old/teams/red")).Value.Name);
+        Assert.Equal("1", await GetAsync("old/teams/red/size"));
         Assert.Contains("\"omitted\":\"Regular\"", (await old.GetAsync("~indexes/member/"))?.Text, StringComparison.Ordinal);
         await old.DeleteRangeAsync(KeyRange.Prefix("~"));
         await _cluster.UntilAsync("the name is trimmed", async () => await ReadPagesAsync<Member>("old/teams/blue") is [{ Value.Name: "Ada" }]);
@@ -169,6 +171,16 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
         await PutAsync("tour/bookings/4", new Booking("green", "ada", Noon.AddYears(-100), Noon.AddYears(-100).AddHours(1)));
         await _cluster.UntilAsync("the reminder is sent", () =>
             Task.FromResult(_cluster.Lines.Any(line => line.Contains("Mail to ada@example.com: the room green", StringComparison.Ordinal))));
+    }
+
+    private async Task OnlyMembersWithoutBookingsAreDeletedAsync()
+    {
+        var refusal = await ExpectAsync(HttpMethod.Delete, "tour/members/ada", null, HttpStatusCode.Conflict);
+        Assert.Contains("bookings: 4", refusal, StringComparison.Ordinal);
+        var answer = await _cluster.SendAsync(HttpMethod.Delete, "old/members/bob");
+        Assert.True(answer is { Status: HttpStatusCode.NoContent } or { Status: HttpStatusCode.NotFound, IsRepeated: true }, $"{answer}");
+        await ExpectAsync(HttpMethod.Delete, "old/members/bob", null, HttpStatusCode.NotFound);
+        await GetAsync("old/emails/bob@example.com", HttpStatusCode.NotFound);
     }
 
     /// <summary>Stores enough bookings for a build of many steps. Their ids lie between those of the callers.</summary>
