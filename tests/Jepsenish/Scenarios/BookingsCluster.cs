@@ -5,6 +5,7 @@ using System.Net.Sockets;
 using System.Text.Json.Nodes;
 using RaftKv.Hosting;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Jepsenish.Mutants;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using Xunit;
 
@@ -26,10 +27,15 @@ internal sealed class BookingsCluster : IDisposable
     private readonly ServerProcess[] _processes;
     private readonly HttpClient _http = new() { Timeout = Patience };
     private readonly ConcurrentDictionary<string, Lazy<Task<string>>> _tokens = [];
+    private readonly string _operatorKey = $"{Guid.NewGuid():N}{Guid.NewGuid():N}";
+    private readonly string[] _archiveSettings = [];
     private int _requests;
 
-    public BookingsCluster()
+    /// <param name="hasArchive">True if the instances add a restore point to the directory <c>backups</c> every few seconds.</param>
+    public BookingsCluster(bool hasArchive = false)
     {
+        if (hasArchive)
+            _archiveSettings = [$"--RaftKv:ArchiveDirectory={Directory.CreateDirectory($"{_directory}/backups")}", "--RaftKv:ArchiveInterval=5s"];
         if (_published is null)
             ShopInstance.Install(_directory, "RaftKv.Samples.Bookings");
         File.WriteAllText(TokenFile, $"{Guid.NewGuid():N}{Guid.NewGuid():N}");
@@ -42,6 +48,9 @@ internal sealed class BookingsCluster : IDisposable
 
     /// <summary>The latest output of the running processes.</summary>
     public IEnumerable<string> Lines => _processes.SelectMany(process => process.Errors);
+
+    /// <summary>The SQLite file that all instances share.</summary>
+    public string SearchFile => Path.Combine(_directory, "search-data", "members.db");
 
     private string TokenFile => Path.Combine(_directory, "token");
 
@@ -91,6 +100,13 @@ internal sealed class BookingsCluster : IDisposable
         return answer! with { IsRepeated = attempts > 1 };
     }
 
+    /// <summary>Runs the command <c>raftkv</c> as an operator, in the parent directory of the archive.</summary>
+    public Task<ChildProcess.Result> OperateAsync(params string[] arguments) => ChildProcess.RunAsync(
+        "env", _directory, [$"RAFTKV_TOKEN={_operatorKey}", RealCluster.BuiltServer(), .. arguments], Patience, CancellationToken.None);
+
+    /// <summary>Returns the value for <c>--endpoint</c>.</summary>
+    public string EndpointOf(int instance) => $"http://{_web[instance]}/raftkv";
+
     public async Task UntilAsync(string what, Func<Task<bool>> condition)
     {
         if (!await RealTime.Until(condition, Patience))
@@ -122,7 +138,8 @@ internal sealed class BookingsCluster : IDisposable
         [
             $"--contentRoot={_directory}", $"--urls=http://{_web[i]}", "--Logging:Console:LogToStandardErrorThreshold=Trace",
             $"--RaftKv:NodeName=n{i}", $"--RaftKv:DataDirectory={_directory}/n{i}", "--RaftKv:StoreMemoryBytes=128MiB",
-            $"--RaftKv:ClientAddress={_clients[i]}", $"--RaftKv:ClientTokenFile={TokenFile}",
+            $"--RaftKv:ClientAddress={_clients[i]}", $"--RaftKv:ClientTokenFile={TokenFile}", $"--OperatorKey={_operatorKey}",
+            .. _archiveSettings,
             .. _peers.Select((address, member) => $"--RaftKv:Members:n{member}={address}"),
         ],
         Path.Combine(_directory, $"n{i}.log"),
