@@ -83,7 +83,7 @@ public sealed class QueueRetryTests
     [InlineData(true)]
     public async Task A_group_without_a_leader_fails_only_its_own_tenants(bool isClient)
     {
-        await using var cluster = await Hosting.LeaderlessGroup.StartAsync();
+        await using var cluster = await Web.LeaderlessGroup.StartAsync();
         var tenants = cluster.OpenTenants(isClient);
         await tenants.Open("healthy").Queue("q").DeadLetters.EnqueueAsync("m");
         var result = await tenants.RetryDeadLettersAsync("q");

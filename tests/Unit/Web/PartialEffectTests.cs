@@ -5,7 +5,6 @@ using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
-using LeaderlessGroup = RaftKv.Tests.Unit.Hosting.LeaderlessGroup;
 
 namespace RaftKv.Tests.Unit.Web;
 
