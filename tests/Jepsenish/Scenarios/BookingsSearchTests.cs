@@ -164,23 +164,11 @@ public sealed class BookingsSearchTests(ITestOutputHelper output) : IDisposable
         using var writeLock = db.BeginTransaction();
         var (end, rows) = (Elapsed + Outage, ReadRows(Steady));
         Note("the outage begins");
-        using var stop = new CancellationTokenSource();
-        var watch = Task.Run(async () =>
-        {
-            for (var last = ""; !stop.IsCancellationRequested; await RealTime.Pass(TimeSpan.FromMilliseconds(500)))
-            {
-                var now = string.Join(' ', (await ReadHealthAsync("services")).Select(h => h ?? "-"));
-                if (now != last)
-                    Note($"health {last = now}");
-            }
-        });
         await faults();
         do
             await AwaitDegradedAsync();
         while (!await RealTime.Until(() => Task.FromResult(Elapsed > end), TimeSpan.FromSeconds(10)));
         await AwaitDegradedAsync();
-        await stop.CancelAsync();
-        await watch;
 
         Assert.Equal(rows, ReadRows(Steady));
         var waiting = Assert.Single(await MembersOf(Steady).ListSubscriptionsAsync());
@@ -259,8 +247,8 @@ public sealed class BookingsSearchTests(ITestOutputHelper output) : IDisposable
             return records.SequenceEqual(await ReadRecordsAsync(customer));
         });
         Note($"{customer} has {records.Count} members and {rows.Count} rows");
-        Assert.True(records.SequenceEqual(rows),
-            $"{customer} lacks the rows [{string.Join("; ", records.Except(rows))}], and has the wrong ones [{string.Join("; ", rows.Except(records))}]");
+        var (missing, wrong) = (string.Join("; ", records.Except(rows)), string.Join("; ", rows.Except(records)));
+        Assert.True(records.SequenceEqual(rows), $"{customer} lacks the rows [{missing}], and has the wrong ones [{wrong}]");
     }
 
     private async Task<List<string>> ReadRecordsAsync(string customer) =>

@@ -577,7 +577,8 @@ public sealed class CommandLineTests
                         or "--group" or "--index" or "--max-bytes" or "--dry-run" or "--weight" or "--ttl" or "--in-doubt" or "--ports"
                         or "--target" or "--once" or "--tenant" or "--as" or "--at" or "--rate" or "--key-file"
                         or "--name" or "--role" or "--expires" or "--since" or "--action" or "--dead" or "--cluster-secret"
-                        or "--replace" or "--reverse" or "--limit" or "--values" or "--backup" or "--prefix" or "--output" => settings,
+                        or "--replace" or "--reverse" or "--limit" or "--values" or "--backup" or "--prefix" or "--output"
+                        or "--all-tenants" => settings,
                     _ => throw new InvalidOperationException($"the example '{example}' has a flag that this test does not know"),
                 };
             }
