@@ -6,6 +6,7 @@ using Microsoft.Extensions.Hosting;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Indexes;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Hosting.Watches;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
@@ -250,6 +251,61 @@ public class SubscriptionTests
     }
 
     [Fact]
+    public async Task A_drop_is_delivered_although_the_other_watch_still_lists_the_tenant()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await t.Node.Tenants.DropAsync(Acme);
+        var (pages, tenants, isAway, drops) = (new Queue<ChangedTenants>(), t.Node.Tenants, true, 0);
+        using var stop = new CancellationTokenSource();
+        using var subscriber = new Subscriber(Receiver.Name, new("p/"), new(), tenants.Context, name => tenants.Open(name).Client, HandleAsync)
+        {
+            IsDropped = (_, _) => Task.FromResult(true),
+        };
+        var running = subscriber.RunAsync([ReadPageAsync], stop.Token);
+        pages.Enqueue(new([Acme], 0, null) { Dropped = [Acme] });
+        await PassAsync(1);
+        pages.Enqueue(new([Acme], 0, null));
+        await PassAsync(1);
+        isAway = false;
+        await PassAsync(5);
+        await stop.CancelAsync();
+        await running;
+        Assert.Equal(1, drops);
+
+        async Task<ChangedTenants> ReadPageAsync()
+        {
+            await PassAsync(0.1);
+            return pages.TryDequeue(out var page) ? page : new([], 0, null);
+        }
+
+        Task HandleAsync(RecordStore store, RawBatch batch, CancellationToken token) =>
+            isAway ? throw new IOException("the receiver is away") : Task.FromResult(drops += batch.DropBelowVersion is null ? 0 : 1);
+    }
+
+    [Fact]
+    public async Task A_subscriber_that_was_cut_off_delivers_the_flush_of_records_that_it_has_never_seen()
+    {
+        await using var cluster = await TestCluster.StartAsync(3);
+        await using var receiver = new Receiver();
+        var (absent, other) = (cluster.Nodes[0], cluster.Nodes[1]);
+        receiver.Subscribe(absent.Node.Tenants);
+        await PassAsync(5);
+        absent.CutOff();
+        await PassAsync(15);
+        await using (var leaving = new Receiver { Before = receiver.StoreAsync })
+        {
+            leaving.Subscribe(other.Node.Tenants);
+            await PeopleOf(other.Tenant).PutAsync("lost", new Person("lost"));
+            await receiver.AssertEqualAsync(other.Tenant);
+        }
+
+        await other.Tenant.DeleteRangeAsync(KeyRange.All);
+        absent.Reconnect();
+        await PassAsync(15);
+        Assert.Null(receiver.Find("lost", "default"));
+    }
+
+    [Fact]
     public async Task An_instance_whose_clock_is_behind_loses_no_change_after_a_flush()
     {
         await using var t = await IndexedTenant.StartAsync(records: 3, hasIndexes: false);
@@ -339,6 +395,79 @@ public class SubscriptionTests
             await node.RestartAsync();
         await PassAsync(15);
         Assert.Equal((0, 0), (LagOf(tenants), tenants.Context.Problems.List().Count));
+    }
+
+    [Theory]
+    [InlineData(false, 1)]
+    [InlineData(false, 120)]
+    [InlineData(true, 1)]
+    [InlineData(true, 120)]
+    public async Task An_idle_cluster_has_no_lag_also_after_the_removal_of_a_group(bool isClient, int seconds)
+    {
+        var timeout = TimeSpan.FromSeconds(seconds);
+        await using var cluster = await TestCluster.StartAsync(3, o => o.RequestTimeout = timeout);
+        await using var receiver = new Receiver();
+        var node = cluster.Nodes[0].Node;
+        var group = await node.Groups.AddAsync(weight: 1);
+        await PeopleOf(await node.Tenants.CreateAsync(Acme)).PutAsync("a", new Person("a"));
+        await node.Tenants.MoveAsync(Acme, 0, group);
+        var tenants = isClient ? cluster.CreateClient(o => o.RequestTimeout = timeout).Tenants : node.Tenants;
+        receiver.Subscribe(tenants);
+        await receiver.AssertEqualAsync(node.Tenants.Open(Acme));
+        await AssertNoLagAsync();
+        await node.Groups.RemoveAsync(group);
+        await AssertNoLagAsync();
+
+        async Task AssertNoLagAsync()
+        {
+            for (var i = 0; i < 40; i++, await PassAsync(0.5))
+                Assert.Equal((0, ""), (LagOf(tenants), string.Join("; ", tenants.Context.Problems.List())));
+        }
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(4)]
+    public async Task A_tenants_token_changes_indexed_records_of_a_full_tenant_in_transactions(int partitions)
+    {
+        await using var t = await IndexedTenant.StartAsync(partitions, records: 20);
+        await using var receiver = await SubscribeAsync(t);
+        await t.Tenant.PutAsync("count", "10");
+        await t.Node.Tenants.AlterAsync(Acme, settings => settings with { MaxKeys = 8 });
+        await PassAsync(5);
+        var token = await t.Node.Tenants.CreateTokenAsync(Acme);
+        var client = t.Cluster.CreateClient(o => (o.Tenant, o.Token) = (Acme, token));
+        var people = PeopleOf(client.Tenant);
+        await Task.WhenAll(Enumerable.Range(0, 8).Select(i => client.Tenant.TransactAsync(async tx =>
+        {
+            await people.In(tx).PutAsync($"{i:D3}", new Person($"{i}@x", i) { IsActive = true });
+            Assert.True((await people.In(tx).FindAsync("email", $"{i}@x"))!.Value.IsActive);
+            await people.In(tx).DeleteAsync($"{i + 10:D3}");
+            tx.Put("count", $"{int.Parse((await tx.GetAsync("count"))!.Value.Text, System.Globalization.CultureInfo.InvariantCulture) + 1}");
+        })));
+        Assert.Equal("18", (await t.Tenant.GetAsync("count"))?.Text);
+        await receiver.AssertEqualAsync(t.Tenant);
+        Assert.True(await t.People.VerifyIndexesAsync() is { Records: 12, IsConsistent: true });
+    }
+
+    [Fact]
+    public async Task A_restore_without_the_anchor_has_the_digest_of_its_backup()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        await using var receiver = new Receiver();
+        var node = cluster.Leader.Node;
+        receiver.Subscribe(node.Tenants);
+        await PeopleOf(cluster.Tenant).PutAsync("a", new Person("a"));
+        await receiver.AssertEqualAsync(cluster.Tenant);
+        await receiver.StopAsync();
+        using var backup = new MemoryStream();
+        await node.BackupAsync(backup);
+        backup.Position = 0;
+        var copy = Assert.Single((await node.RestoreAsync(backup, new() { Tenants = ["default"], As = "copy" })).Tenants);
+        await cluster.Tenant.DeleteRangeAsync(KeyRange.All);
+        backup.Position = 0;
+        var restored = Assert.Single((await node.RestoreAsync(backup, new() { Tenants = ["default"] })).Tenants);
+        Assert.Equal((copy.Digest, copy.Keys - 1), (restored.Digest, restored.Keys));
     }
 
     [Fact]

@@ -50,9 +50,6 @@ internal sealed partial class Subscriber(
     /// <summary>Returns true if the catalogue has no tenant with a name.</summary>
     public required Func<string, CancellationToken, Task<bool>> IsDropped { get; init; }
 
-    /// <summary>True if this subscriber has told the receiver that the default tenant has no records, and has seen none since.</summary>
-    public bool IsDefaultEmpty { get; set; }
-
     /// <summary>Runs until the token fires, and then waits for the handlers. Call it once.</summary>
     /// <param name="feeds">Each waits briefly for the next tenants that may have work. Its first calls return all tenants.</param>
     /// <param name="stop">Ends the task without an exception.</param>

@@ -59,7 +59,9 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
 
     public void Notify(bool isDropped)
     {
-        _isListedAsDropped = isDropped;
+        // Only one of the feeds lists drops, and the other one can name the tenant later.
+        if (isDropped)
+            _isListedAsDropped = true;
         _change.TrySetResult();
     }
 
@@ -146,15 +148,11 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
             return false;
         }
 
-        if (tenant == TenantRecord.Default)
+        // A restore needs the default tenant empty, so it stores nothing. Another instance may have delivered records that are gone now.
+        if (tenant == TenantRecord.Default && !view.IsDefined && store.Cached?.Entry is null && await store.IsEmptyAsync(stop).ConfigureAwait(false))
         {
-            // A restore needs the default tenant empty.
-            var isEmpty = !view.IsDefined && store.Cached?.Entry is null && await store.IsEmptyAsync(stop).ConfigureAwait(false);
-            if (isEmpty && !subscriber.IsDefaultEmpty)
-                await SendEmptyAsync(now, stop).ConfigureAwait(false);
-            subscriber.IsDefaultEmpty = isEmpty;
-            if (isEmpty)
-                return false;
+            await SendEmptyAsync(now, stop).ConfigureAwait(false);
+            return false;
         }
 
         if (!view.IsDefined)
