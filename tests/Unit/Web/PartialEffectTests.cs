@@ -71,6 +71,20 @@ public sealed class PartialEffectTests
         Assert.Equal(504, (await adding).Status);
     }
 
+    [Fact]
+    public async Task A_change_of_a_group_without_fields_is_refused_if_it_fails()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        var node = cluster.Nodes[0];
+        await using var port = await MemoryService.StartAsync(node, _ => { }, app =>
+        {
+            app.UseHttpMethodOverride().UseRouting();
+            GroupApi.Map(app, node.Node.Groups);
+        });
+        var answer = await port.SendAsync("/v1/groups/99", new { }, ("X-HTTP-Method-Override", "PATCH"), ("Accept", Problem.ContentType));
+        Assert.Equal((404, "unknown-group", "refused"), (answer.Status, answer["code"], answer["outcome"]));
+    }
+
     /// <summary>Returns the status and outcome that an application answers, and the outcome of the HTTP port.</summary>
     private static async Task<string> AnswerAsync(TestNode node, Task call)
     {

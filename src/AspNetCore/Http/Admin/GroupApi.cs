@@ -73,16 +73,11 @@ internal static class GroupApi
         var weight = request.Weight ?? 1;
         if (ApiResponse.IsTrue(context, RouteParameter.DryRun.Name))
             return await PlanAsync(context, groups, null, weight);
-        try
+        return await ApiResponse.CreateOnceAsync(async () =>
         {
             var added = await groups.AddAsync(weight, context.RequestAborted);
             return ApiResponse.Created(await PartialEffect.MarkFailureAsync(groups.DescribeAsync(added, context.RequestAborted)));
-        }
-        catch (UnavailableException e) when (PartialEffect.IsMarked(e))
-        {
-            // Status 503 invites a repetition, which would add another group.
-            throw new ProblemException(ProblemCode.OutcomeUnknown, Problem.Of(e).Detail);
-        }
+        });
     }
 
     private static async Task<(int Status, byte[] Body)> ChangeAsync(HttpContext context, GroupCatalogue groups, uint group)
@@ -98,7 +93,8 @@ internal static class GroupApi
             await (request.Leader is null ? weighing : PartialEffect.MarkFailureAsync(weighing));
         }
 
-        return await PartialEffect.MarkFailureAsync(DescribeAsync(context, groups, group));
+        var describing = DescribeAsync(context, groups, group);
+        return await (request is { Leader: null, Weight: null } ? describing : PartialEffect.MarkFailureAsync(describing));
     }
 
     private static async Task<(int Status, byte[] Body)> RemoveAsync(HttpContext context, GroupCatalogue groups, uint group)

@@ -46,8 +46,9 @@ internal static class TenantApi
             context.Request.Path.Value!.EndsWith('/') ? throw new ArgumentException("The path must end with the name of the tenant, without a slash.")
             : await tenants.DropAsync(name, context.RequestAborted) ? ApiResponse.NoContent : throw new UnknownTenantException(name)))
             .WithMetadata(new RouteDescription("dropTenant", "Drops a tenant with all its keys."));
-        app.MapPost("/v1/tenants/{name}/tokens", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
-            ApiResponse.Created(new TenantToken(await tenants.CreateTokenAsync(name, context.RequestAborted)))))
+        app.MapPost("/v1/tenants/{name}/tokens", (HttpContext context, string name) => ApiResponse.WriteAsync(context, () =>
+            ApiResponse.CreateOnceAsync(async () =>
+                ApiResponse.Created(new TenantToken(await tenants.CreateTokenAsync(name, context.RequestAborted))))))
             .WithMetadata(new RouteDescription("createToken", "Creates another token of a tenant, which is shown only now.")
             {
                 Answers = [new(StatusCodes.Status201Created, typeof(TenantToken))],

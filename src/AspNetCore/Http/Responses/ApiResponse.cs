@@ -143,6 +143,19 @@ internal static class ApiResponse
         }
     }
 
+    /// <summary>Runs a creation whose repetition would create a second thing. After its first step, no failure gets status 503.</summary>
+    public static async Task<(int Status, byte[] Body)> CreateOnceAsync(Func<Task<(int Status, byte[] Body)>> create)
+    {
+        try
+        {
+            return await create();
+        }
+        catch (UnavailableException e) when (PartialEffect.IsMarked(e))
+        {
+            throw new ProblemException(ProblemCode.OutcomeUnknown, Problem.Of(e).Detail);
+        }
+    }
+
     /// <summary>Runs work for at most <see cref="WorkTime"/>.</summary>
     /// <param name="reason">The reason for a delay, which the message of the exception contains.</param>
     /// <exception cref="ProblemException">The time is over.</exception>

@@ -59,7 +59,8 @@ internal sealed record Problem(ProblemCode Code, string Detail)
         ? problem with
         {
             Outcome = ProblemOutcome.Unknown,
-            Detail = problem.Detail.Replace("Nothing was changed.", "Earlier steps stay in effect.", StringComparison.Ordinal),
+            Detail = "Earlier steps may stay in effect. The last one failed: "
+                + problem.Detail.Replace(" Nothing was changed.", "", StringComparison.Ordinal),
         }
         : problem;
 

@@ -104,6 +104,25 @@ public sealed class ProblemTests
         Assert.Equal((503, "unavailable", "unknown", true), Read(await ReadAsync(node, method, path, "{\"weight\":7}")));
     }
 
+    /// <summary>The command line prints only the text, and clients that ask for no problem get nothing else.</summary>
+    [Fact]
+    public async Task The_text_of_a_failure_after_the_drop_of_a_tenant_names_the_earlier_steps()
+    {
+        await using var node = await HttpNode.StartAsync();
+        node.Executor.Fault = FailWritesOfGroups;
+        using var answer = await Client.DeleteAsync(new Uri(node.Address, Tenant));
+        Assert.StartsWith("Earlier steps may stay in effect. The last one failed: Group ", await answer.Content.ReadAsStringAsync());
+    }
+
+    [Fact]
+    public async Task A_failure_after_a_token_is_stored_does_not_invite_a_repetition()
+    {
+        await using var node = await HttpNode.StartAsync();
+        node.Executor.Fault = FailWritesOfGroups;
+        Assert.Equal((504, "outcome-unknown", "unknown", false), Read(await ReadAsync(node, "POST", $"{Tenant}/tokens")));
+        Assert.Equal("orders", Assert.Single(await node.Tenants.Parts.Tokens.ListTokensAsync(default)).Tenant);
+    }
+
     [Fact]
     public async Task A_held_lock_is_in_the_problem()
     {
@@ -155,6 +174,10 @@ public sealed class ProblemTests
             row.Split('|')[1].Contains($"{problem.Status}", StringComparison.Ordinal)
             && row.Contains($"`{JsonNamingPolicy.KebabCaseLower.ConvertName($"{problem.Code}")}`", StringComparison.Ordinal)));
     }
+
+    private static (OperationStatus, string)? FailWritesOfGroups(Operation operation) =>
+        operation.Kind == OperationKind.Write && operation.Route != PartitionRoute.Catalogue
+            ? (OperationStatus.Unavailable, "a test stops it") : null;
 
     private static (int Status, string? Code, string? Outcome, bool CanRetry) Read(JsonElement problem) =>
         (problem.GetProperty("status").GetInt32(), problem.GetProperty("code").GetString(), problem.GetProperty("outcome").GetString(),
