@@ -164,9 +164,7 @@ internal static class QueueCommand
         var (retried, failures, after) = (0L, new List<FailedRetry>(), (string?)null);
         do
         {
-            var path = $"/v1/dead-letters/retry?queue={Uri.EscapeDataString(queue)}&after={Uri.EscapeDataString(after ?? "")}";
-            var page = NodeClient.Read<TenantsRetryResponse>(
-                endpoint, await NodeClient.SendAsync(endpoint, HttpMethod.Post, path, null, cancellation));
+            var page = await RetryPageAsync();
             foreach (var failure in page.Failures)
                 await Console.Error.WriteLineAsync(PrintableText.Of($"raftkv: tenant {failure.Tenant}: {failure.Error}"));
             failures.AddRange(page.Failures);
@@ -177,6 +175,21 @@ internal static class QueueCommand
             ? ClusterJson.ToText(new TenantsRetryResponse(retried, failures))
             : $"put {Terminal.Count(retried, "dead letter")} back");
         return failures.Count == 0 ? ExitCode.Ok : ExitCode.Failed;
+
+        async Task<TenantsRetryResponse> RetryPageAsync()
+        {
+            var path = $"/v1/dead-letters/retry?queue={Uri.EscapeDataString(queue)}&after={Uri.EscapeDataString(after ?? "")}";
+            try
+            {
+                return NodeClient.Read<TenantsRetryResponse>(
+                    endpoint, await NodeClient.SendAsync(endpoint, HttpMethod.Post, path, null, cancellation));
+            }
+            catch (CommandLineException e) when (after is not null)
+            {
+                var done = $"put {Terminal.Count(retried, "dead letter")} back in the tenants up to {after}";
+                throw new CommandLineException(e.ExitCode, $"{done}; the request for the rest failed: {e.Message}", e);
+            }
+        }
     }
 
     private static Command CreateChange(string name, string description)

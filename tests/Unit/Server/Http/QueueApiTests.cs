@@ -96,6 +96,17 @@ public sealed class QueueApiTests : IAsyncLifetime
     }
 
     [SkippableFact]
+    public async Task A_retry_in_all_tenants_whose_later_page_is_refused_names_what_it_has_done()
+    {
+        await using var node = new FakeNode(request => request.Contains("after=acme", StringComparison.Ordinal)
+            ? FakeNode.Answer("503 Service Unavailable", "No leader. Nothing was changed.")
+            : FakeNode.Answer("200 OK", """{"retried":7,"failures":[],"next":"acme"}"""));
+        using var error = new StringWriter();
+        Assert.Equal(ExitCode.Failed, await CommandLineRoot.RunAsync(["queue", "retry", "q", "--all-tenants", "--endpoint", node.Endpoint], error));
+        Assert.Contains("put 7 dead letters back in the tenants up to acme", error.ToString(), StringComparison.Ordinal);
+    }
+
+    [SkippableFact]
     public async Task The_wait_grows_in_a_group_without_writes()
     {
         // Each partition gets a queue, also the one that is asked before the routes are known.
