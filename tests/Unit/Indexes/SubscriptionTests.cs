@@ -600,6 +600,53 @@ public class SubscriptionTests
         await Assert.ThrowsAsync<QuotaExceededException>(async () => await t.People.PutAsync("new", new Person("new")));
     }
 
+    [Theory]
+    [InlineData("node")]
+    [InlineData("administrator")]
+    [InlineData("tenant")]
+    public async Task A_backlog_of_many_times_the_quota_of_operations_ends_without_locking_the_tenant_out(string subscriber)
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await using var receiver = await SubscribeAsync(t);
+        await receiver.StopAsync();
+        await Task.WhenAll(Enumerable.Range(0, 500).Select(i => t.People.PutAsync($"{i}", new Person(null, i)).AsTask()));
+        receiver.Subscribe(await ThrottleAsync(t, subscriber, 40));
+        for (var (i, refusals) = (0, 0); i < 120; i++, await PassAsync(0.5))
+        {
+            refusals = await Record.ExceptionAsync(async () => await t.Tenant.GetAsync("other")) is null ? 0 : refusals + 1;
+            Assert.InRange(refusals, 0, 10);
+        }
+
+        Assert.Equal(0, Assert.Single(await t.People.ListSubscriptionsAsync()).Backlog);
+        Assert.Equal(500, receiver.Stored.Sum(batch => batch.Records.Count));
+    }
+
+    [Theory]
+    [InlineData("administrator", false)]
+    [InlineData("tenant", false)]
+    [InlineData("tenant", true)]
+    public async Task A_client_confirms_a_batch_whose_bytes_use_up_the_quota_of_operations_for_long(string subscriber, bool isResend)
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await using var receiver = await SubscribeAsync(t);
+        await receiver.StopAsync();
+        var person = new Person(new string('x', 2 << 20));
+        if (isResend)
+        {
+            await t.Tenant.PutAsync("p/a", $$"""{"email":"{{person.Email}}"}""");
+            await t.People.ResendAsync(Receiver.Name);
+        }
+        else
+        {
+            await t.People.PutAsync("a", person);
+        }
+
+        receiver.Subscribe(await ThrottleAsync(t, subscriber, 10));
+        await PassAsync(60);
+        Assert.Equal(1, receiver.Stored.Sum(batch => batch.Records.Count));
+        Assert.True(await t.People.ListSubscriptionsAsync() is [{ Backlog: 0, IsResending: false }]);
+    }
+
     [Fact]
     public async Task A_subscriber_that_cannot_begin_a_turn_lags()
     {
@@ -743,6 +790,15 @@ public class SubscriptionTests
     /// <summary>Changes 30 records, and takes at least 100 ms.</summary>
     private static Task PutManyAsync(IndexedTenant t, int age) =>
         Task.WhenAll([PassAsync(0.1), .. Enumerable.Range(0, 30).Select(i => t.People.PutAsync($"c{i}", new Person(null, age)).AsTask())]);
+
+    /// <summary>Sets a quota of operations, and returns the tenants as a kind of subscriber sees them.</summary>
+    private static async Task<TenantDirectory> ThrottleAsync(IndexedTenant t, string subscriber, int operations)
+    {
+        await t.Node.Tenants.AlterAsync(Acme, settings => settings with { MaxOperationsPerSecond = operations });
+        await PassAsync(2);
+        var token = subscriber == "tenant" ? await t.Node.Tenants.CreateTokenAsync(Acme) : null;
+        return subscriber == "node" ? t.Node.Tenants : t.Cluster.CreateClient(o => (o.Tenant, o.Token) = (Acme, token)).Tenants;
+    }
 
     private static async Task<Receiver> SubscribeAsync(IndexedTenant t, SubscriptionOptions? options = null)
     {

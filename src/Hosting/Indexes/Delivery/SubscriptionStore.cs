@@ -26,7 +26,7 @@ internal sealed record SubscriptionView(bool IsDefined, ulong? Anchor, Subscript
 /// <remarks>Invariant: a mark is deleted only if its record was not written after the mark was read (<c>SubscriptionTests</c>).</remarks>
 internal sealed class SubscriptionStore(RecordStore store, string name, CancellationToken cancellationToken)
 {
-    private const int MaxBatchBytes = 4 << 20, MaxDiscardedMarks = 500;
+    private const int MaxBatchBytes = 4 << 20, MaxDiscardedMarks = 500, FewMarks = 16;
 
     private readonly IndexSteps _steps = new(store, cancellationToken);
     private readonly SubscriptionKeys _keys = store.Keys.SubscriptionOf(name);
@@ -38,8 +38,8 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
     /// <summary>A restore into another cluster or tenant, and a recovery, keep the revisions. The ids are known after the first answer.</summary>
     private string Origin => FormattableString.Invariant($"{Client.Context.ReadClusterId():x16}/{(Client.Keys as PinnedRouter)?.Id ?? 0}");
 
-    public Task<SubscriptionView> ReadAsync() =>
-        _steps.RetryAsync(async () => ToView(await Client.GetManyAsync(ViewKeys, default, cancellationToken).ConfigureAwait(false)));
+    public Task<SubscriptionView> ReadAsync(bool followsBatch = false) =>
+        RetryAsync(followsBatch, async () => ToView(await Client.GetManyAsync(ViewKeys, default, cancellationToken).ConfigureAwait(false)));
 
     /// <summary>Takes over from all earlier turns, and begins a resend if one is needed. Returns null if the subscription is gone.</summary>
     /// <param name="highest">A version that the receiver may have. It may have ignored the turns below it, so these cause a resend.</param>
@@ -89,8 +89,11 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
     public async Task<RangePage<KeyEntry>> ReadMarksAsync(int limit, string? continuation)
     {
         var page = await ReadPageAsync(_keys.Marks, limit, continuation).ConfigureAwait(false);
+        // Each record counts as an operation. The other half of the quota stays for the tenant's other calls.
+        var quota = page.Items.Count <= FewMarks ? 0 : await Client.ReadOperationsPerSecondAsync(cancellationToken).ConfigureAwait(false);
+        var most = quota == 0 ? page.Items.Count : Math.Clamp(quota / 2, 1, page.Items.Count);
         var (count, bytes) = (0, 0L);
-        while (count < page.Items.Count && bytes < MaxBatchBytes)
+        while (count < most && bytes < MaxBatchBytes)
             bytes += SubscriptionKeys.LengthOf(page.Items[count++].Entry);
         return count == page.Items.Count ? page
             : new() { Items = [.. page.Items.Take(count)], Continuation = Continuations.Encode(page.Items[count - 1].Key.Span) };
@@ -131,7 +134,11 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
         KeyScans.ReadPageAsync(Client.Scan(range, new() { Limit = limit + 1, Continuation = continuation }, cancellationToken), limit, MaxBatchBytes)
             .AsTask());
 
-    private Task<bool> TryPutAsync(SubscriptionView view, byte[] key, byte[] value) => _steps.RetryAsync(() => Client.TransactAsync(
+    /// <summary>A step that follows a batch waits until the quota has paid for it. If it gave up, the same batch would come for ever.</summary>
+    private Task<T> RetryAsync<T>(bool followsBatch, Func<Task<T>> step) =>
+        _steps.RetryAsync(() => Client.SendPageAsync(followsBatch, () => new ValueTask<T>(step()), null, cancellationToken).AsTask());
+
+    private Task<bool> TryPutAsync(SubscriptionView view, byte[] key, byte[] value) => RetryAsync(followsBatch: true, () => Client.TransactAsync(
         async transaction =>
         {
             if (!ToView(await transaction.GetManyAsync(ViewKeys).ConfigureAwait(false)).IsSameTurn(view))

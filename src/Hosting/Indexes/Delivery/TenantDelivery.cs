@@ -333,7 +333,7 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
     private static async Task<bool> TryConfirmAsync(SubscriptionStore stored, SubscriptionView view, KeyEntry[] marks)
     {
         // The receiver ignores this batch if it has got one of a later turn, so the marks must stay then.
-        var present = await stored.ReadAsync().ConfigureAwait(false);
+        var present = await stored.ReadAsync(followsBatch: marks.Length > 0).ConfigureAwait(false);
         if (!present.IsSameTurn(view))
             return false;
         await stored.DeleteMarksAsync(marks).ConfigureAwait(false);
