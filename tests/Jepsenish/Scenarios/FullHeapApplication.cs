@@ -54,8 +54,9 @@ internal static class FullHeapApplication
     private static async Task LoseCallsAsync(RaftKvNode node)
     {
         var (tenant, stalled) = (node.DefaultTenant, new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
+        // The channel of a used queue may still linger. It would send the messages after the failure, and they would be refused.
         var queue = tenant.Queue("jobs");
-        await queue.EnqueueAsync("first");
+        await tenant.Queue("earlier").EnqueueAsync("first");
         foreach (var shard in node.Runtime.Shards)
         {
             shard.Inbox.Post(() =>

@@ -39,7 +39,7 @@ public sealed class FullHeapTests : IDisposable
 
         Assert.True(result.ExitCode == 0, $"exit code {result.ExitCode}: {result.Tail}");
         Assert.Contains("its heap was full", result.Tail, StringComparison.Ordinal);
-        Assert.All(outcomes, outcome => Assert.Contains(outcome, result.Tail, StringComparison.Ordinal));
+        Assert.All(outcomes, outcome => Assert.True(result.Tail.Contains(outcome, StringComparison.Ordinal), $"no {outcome} in {result.Tail}"));
         await using var node = await RaftKvNode.StartAsync(FullHeapApplication.OptionsFor(_directory, port));
         await node.FirstReady;
         Assert.Equal(place, (await node.DefaultTenant.GetAsync("place"))?.Text);
