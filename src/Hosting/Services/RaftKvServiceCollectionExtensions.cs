@@ -79,7 +79,8 @@ public static class RaftKvServiceCollectionExtensions
     public static IServiceCollection AddRaftKv(this IServiceCollection services, IConfiguration configuration)
     {
         ArgumentNullException.ThrowIfNull(configuration);
-        return services.AddRaftKv(options => ConfiguredOptions.Apply(configuration, options));
+        // The node of a build uses none of these settings, and they often exist only in the deployment.
+        return BuildHost.IsRunning ? services.AddRaftKv() : services.AddRaftKv(options => ConfiguredOptions.Apply(configuration, options));
     }
 
     /// <summary>

@@ -39,6 +39,19 @@ public sealed class HostLifetimeTests
         await host.StopAsync();
     }
 
+    [Fact]
+    public async Task A_host_in_a_build_needs_no_section_in_the_configuration()
+    {
+        BuildHost.IsRunning = true;
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Services.AddRaftKv(builder.Configuration.GetSection("RaftKv"));
+        var host = builder.Build();
+        await using var disposal = (IAsyncDisposable)host;
+        await host.StartAsync();
+        Assert.Null(await host.Services.GetRequiredService<Tenant>().GetAsync("key"));
+        await host.StopAsync();
+    }
+
     private sealed class Job(Tenant tenant) : BackgroundService
     {
         protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
