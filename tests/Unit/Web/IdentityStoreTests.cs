@@ -194,6 +194,24 @@ public sealed partial class IdentityStoreTests
         Assert.Contains("\"Rank\":3", (await cluster.Tenant.GetAsync("identity/role/1"))?.Text, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData(false, "", null)]
+    [InlineData(true, "ConcurrencyFailure", "7")]
+    public async Task An_update_of_an_earlier_copy_undoes_a_rewrite_unless_that_renews_the_stamp(bool renews, string errors, string? badge)
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        await using var service = await MemoryService.StartAsync(cluster.Nodes[0], services => AddIdentity(services).AddRaftKvStores(Json));
+        var (users, ada) = (service.Get<UserManager<TestUser>>(), Named("ada"));
+        await Succeeds(users.CreateAsync(ada));
+        await service.Get<Tenant>().Records<TestUser>().RewriteAsync(1, user =>
+        {
+            (user.Badge, user.ConcurrencyStamp) = ("7", renews ? "new" : user.ConcurrencyStamp);
+            return user;
+        });
+        Assert.Equal(errors, await ErrorsOf(users.AccessFailedAsync(ada)));
+        Assert.Equal(badge, (await users.FindByIdAsync("ada"))?.Badge);
+    }
+
     [JsonSerializable(typeof(TestUser))]
     [JsonSerializable(typeof(RankedRole))]
     private sealed partial class PlainJson : JsonSerializerContext;
