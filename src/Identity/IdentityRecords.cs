@@ -25,8 +25,17 @@ internal abstract class IdentityRecords<T>(Tenant tenant, IdentityErrorDescriber
         return IdentityResult.Success;
     }, cancellationToken: cancellationToken);
 
-    public async Task<T?> FindByIdAsync(string? id, CancellationToken cancellationToken) =>
-        id is null ? null : (await Records.GetAsync(id, cancellationToken: cancellationToken))?.Value;
+    public async Task<T?> FindByIdAsync(string? id, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return id is null ? null : (await Records.GetAsync(id, cancellationToken: cancellationToken))?.Value;
+        }
+        catch (TooLongException)
+        {
+            return null;
+        }
+    }
 
     public async Task<T?> FindByNameAsync(string normalizedName, CancellationToken cancellationToken) =>
         (await Records.FindAsync(IndexNames.Name, normalizedName, cancellationToken: cancellationToken))?.Value;

@@ -20,8 +20,7 @@ public static class RaftKvIdentityBuilderExtensions
     /// <param name="builder">Result of <c>AddIdentityCore</c>, <c>AddIdentity</c> or <c>AddIdentityApiEndpoints</c>.</param>
     /// <param name="users">Type of the users, from a <c>JsonSerializerContext</c>. Its options also apply to the roles.</param>
     /// <param name="tenant">Name of a tenant that <c>AddTenant</c> registers. Null for the default tenant.</param>
-    /// <param name="configure">Declares further indexes and rewrites of the users. A rewrite must renew the
-    /// <see cref="IdentityUser{TKey}.ConcurrencyStamp"/> of each user that it changes, or a simultaneous update can undo it.</param>
+    /// <param name="configure">Declares further indexes and rewrites of the users.</param>
     /// <exception cref="ArgumentException">The builder has another type of users or roles, or the stores were added before.</exception>
     public static IdentityBuilder AddRaftKvStores<TUser>(
         this IdentityBuilder builder, JsonTypeInfo<TUser> users, string? tenant = null, Action<RecordSetBuilder<TUser>>? configure = null)

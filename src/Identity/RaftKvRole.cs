@@ -1,11 +1,12 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Microsoft.AspNetCore.Identity;
+using RaftKv.Hosting.Indexes;
 
 namespace RaftKv.Identity;
 
 /// <summary>A role of ASP.NET Core Identity, stored as one record.</summary>
-public class RaftKvRole : IdentityRole
+public class RaftKvRole : IdentityRole, IStampedRecord
 {
     /// <summary>Claims that all members get.</summary>
     public IList<RaftKvClaim> Claims { get; set; } = [];
@@ -19,6 +20,8 @@ public class RaftKvRole : IdentityRole
     /// <summary>Stored properties that this version of the type lacks. An update keeps them. Null if there are none.</summary>
     [JsonExtensionData]
     public IDictionary<string, JsonElement>? UnknownProperties { get; set; }
+
+    void IStampedRecord.RenewStamp() => ConcurrencyStamp = Guid.NewGuid().ToString();
 }
 
 [JsonSerializable(typeof(RaftKvRole))]

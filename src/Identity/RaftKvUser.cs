@@ -1,12 +1,13 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using Microsoft.AspNetCore.Identity;
+using RaftKv.Hosting.Indexes;
 
 namespace RaftKv.Identity;
 
 /// <summary>A user of ASP.NET Core Identity, stored as one record. Derive from it to add properties.</summary>
 /// <remarks>Change the properties below through <see cref="UserManager{TUser}"/>. They contain secrets: do not send a user to a caller.</remarks>
-public class RaftKvUser : IdentityUser
+public class RaftKvUser : IdentityUser, IStampedRecord
 {
     /// <summary>The user's own claims, without those of its roles.</summary>
     public IList<RaftKvClaim> Claims { get; set; } = [];
@@ -32,6 +33,8 @@ public class RaftKvUser : IdentityUser
     /// <summary>Stored properties that this version of the type lacks. An update keeps them. Null if there are none.</summary>
     [JsonExtensionData]
     public IDictionary<string, JsonElement>? UnknownProperties { get; set; }
+
+    void IStampedRecord.RenewStamp() => ConcurrencyStamp = Guid.NewGuid().ToString();
 }
 
 /// <summary>The account of a <see cref="RaftKvUser"/> at an external provider.</summary>

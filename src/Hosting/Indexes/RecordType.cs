@@ -12,7 +12,14 @@ internal sealed class RecordType<T>(RecordStore store, JsonTypeInfo<T> type)
     public IndexField FieldOf(string property) => store.Shape!.FieldOf(PropertyPath.Parse(type, property));
 
     public RecordConversion ConversionOf(Func<T, T> convert) => record =>
-        Serialize(convert(Read(record).Value) ?? throw new InvalidOperationException("The conversion of a rewrite has returned null."));
+    {
+        var value = convert(Read(record).Value) ?? throw new InvalidOperationException("The conversion of a rewrite has returned null.");
+        var json = Serialize(value);
+        if (value is not IStampedRecord stamped || json.Span.SequenceEqual(record.Entry.Value.Span))
+            return json;
+        stamped.RenewStamp();
+        return Serialize(value);
+    };
 
     public IndexQuery QueryOf(string index, IndexRange range, ScanOptions options = default)
     {

@@ -42,6 +42,7 @@ public sealed partial class IdentityStoreTests
         Assert.Equal("ada", (await users.FindByEmailAsync("Ada@Example.com"))?.Id);
         Assert.Null(await users.FindByNameAsync("ada"));
         Assert.Null(await users.FindByIdAsync(null!));
+        Assert.Null(await users.FindByIdAsync(new string('x', 100_000)));
         Assert.Null(await ((IUserEmailStore<TestUser>)service.Get<IUserStore<TestUser>>()).FindByEmailAsync(null!, default));
         var records = service.Get<RaftKv.Hosting.Tenants.TenantDirectory>().Open("accounts").Records<TestUser>();
         Assert.Equal("ada", (await records.FindAsync("badge", "7"))?.Key);
@@ -195,9 +196,9 @@ public sealed partial class IdentityStoreTests
     }
 
     [Theory]
-    [InlineData(false, "", null)]
-    [InlineData(true, "ConcurrencyFailure", "7")]
-    public async Task An_update_of_an_earlier_copy_undoes_a_rewrite_unless_that_renews_the_stamp(bool renews, string errors, string? badge)
+    [InlineData(null, "")]
+    [InlineData("7", "ConcurrencyFailure")]
+    public async Task An_earlier_copy_cannot_be_stored_if_a_rewrite_has_changed_the_user(string? badge, string errors)
     {
         await using var cluster = await TestCluster.StartAsync();
         await using var service = await MemoryService.StartAsync(cluster.Nodes[0], services => AddIdentity(services).AddRaftKvStores(Json));
@@ -205,7 +206,7 @@ public sealed partial class IdentityStoreTests
         await Succeeds(users.CreateAsync(ada));
         await service.Get<Tenant>().Records<TestUser>().RewriteAsync(1, user =>
         {
-            (user.Badge, user.ConcurrencyStamp) = ("7", renews ? "new" : user.ConcurrencyStamp);
+            user.Badge = badge;
             return user;
         });
         Assert.Equal(errors, await ErrorsOf(users.AccessFailedAsync(ada)));
