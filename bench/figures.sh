@@ -23,9 +23,10 @@ part_engines() {
 
 part_records() { bench records "$out/engine/engine"; }
 part_busy() { bench busy-key; }
+part_subscription() { bench subscription --nodes 3; }
 part_peers() { bench peers --server "$server" --rounds 3 --seconds 1.5; }
 part_collections() { bench peers --server "$server" --collections --only raftkv,redis; }
-part_delay() { bench delay --server "$server" --delays 2/5,2/20,30/5,30/20,150/20; }
+part_delay() { bench delay --server "$server" --delays 2/5,30/5,150/20; }
 part_queue() { bench queue --workers 1,64 --warm-up 20; }
 part_scripts() { bench scripts --server "$server" --rounds 7; }
 part_shards() { bench compare "$server" "$server" --seconds 1 --new-arguments "--shards 2"; }
@@ -63,7 +64,7 @@ part_curves() {
         "${curve[@]}" size --values 4096 65536
 }
 
-[ $# -gt 0 ] || set -- build engines records busy peers collections queue shards failover elements memory restart neighbour client customers pipeline \
+[ $# -gt 0 ] || set -- build engines records subscription busy peers collections queue shards failover elements memory restart neighbour client customers pipeline \
     scripts transactions watch start backup protection curves delay
 for part; do declare -F "part_$part" >/dev/null || { echo "there is no part $part" >&2; exit 2; }; done
 mkdir -p "$out"
