@@ -3,8 +3,10 @@ using System.Text.Json.Nodes;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Indexes;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Watches;
 using RaftKv.Testing;
@@ -645,6 +647,22 @@ public class SubscriptionTests
         await PassAsync(60);
         Assert.Equal(1, receiver.Stored.Sum(batch => batch.Records.Count));
         Assert.True(await t.People.ListSubscriptionsAsync() is [{ Backlog: 0, IsResending: false }]);
+    }
+
+    [Fact]
+    public async Task A_client_works_off_a_backlog_while_the_catalogue_does_not_tell_the_quota()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await using var receiver = await SubscribeAsync(t, new() { MaxBatchSize = 20 });
+        await receiver.StopAsync();
+        await Task.WhenAll(Enumerable.Range(0, 100).Select(i => t.People.PutAsync($"{i}", new Person(null, i)).AsTask()));
+        var (tenants, reads) = (t.Cluster.CreateClient().Tenants, 0);
+        Func<TenantClient, string, CancellationToken, Task<TenantRecord?>> fail = (_, _, _) =>
+            throw new UnavailableException($"The catalogue has not answered {++reads} reads.");
+        typeof(ClientContext).GetProperty(nameof(ClientContext.ReadTenant))!.SetValue(tenants.Context, fail);
+        receiver.Subscribe(tenants, new() { MaxBatchSize = 20 });
+        await PassAsync(30);
+        Assert.Equal((100, 1), (receiver.Stored.Sum(batch => batch.Records.Count), reads));
     }
 
     [Fact]

@@ -30,6 +30,7 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
 
     private readonly IndexSteps _steps = new(store, cancellationToken);
     private readonly SubscriptionKeys _keys = store.Keys.SubscriptionOf(name);
+    private bool _isQuotaUnknown;
 
     private TenantClient Client => store.Client;
 
@@ -90,7 +91,7 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
     {
         var page = await ReadPageAsync(_keys.Marks, limit, continuation).ConfigureAwait(false);
         // Each record counts as an operation. The other half of the quota stays for the tenant's other calls.
-        var quota = page.Items.Count <= FewMarks ? 0 : await Client.ReadOperationsPerSecondAsync(cancellationToken).ConfigureAwait(false);
+        var quota = page.Items.Count <= FewMarks ? 0 : await ReadQuotaAsync().ConfigureAwait(false);
         var most = quota == 0 ? page.Items.Count : Math.Clamp(quota / 2, 1, page.Items.Count);
         var (count, bytes) = (0, 0L);
         while (count < most && bytes < MaxBatchBytes)
@@ -127,6 +128,20 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
                 await StaleEntries.DeleteAsync(Client, [.. part], Client.Timeout, cancellationToken).ConfigureAwait(false)
                     ? true : throw new UnavailableException(UnavailableCause.Other, "The group has refused to delete delivered changes."))
                 .ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>A client asks the catalogue. If that does not answer, the turn goes on without a quota, and does not wait for it again.</summary>
+    private async Task<long> ReadQuotaAsync()
+    {
+        try
+        {
+            return _isQuotaUnknown ? 0 : await Client.ReadOperationsPerSecondAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch (RaftKvException e) when (e.IsOutage())
+        {
+            _isQuotaUnknown = true;
+            return 0;
         }
     }
 
