@@ -125,6 +125,9 @@ internal sealed class Cluster
     /// <summary>Maximum frame size between nodes.</summary>
     public int FrameBytes => _hasRealFrames ? SimulationOptions.RealFrameBytes : Options.FrameBytes;
 
+    /// <summary>Maximum bytes that wait for a connection between nodes. They grow with the frames, because one must fit.</summary>
+    public int QueuedBytes => _hasRealFrames ? SimulationOptions.RealFrameBytes : Options.QueuedBytes;
+
     /// <summary>
     /// True if a machine may stay away permanently: another undamaged node belongs to the founded cluster and can inform the rest.
     /// </summary>
@@ -294,9 +297,10 @@ internal sealed class Cluster
     {
         var machine = process.Machine;
         // The limits of sessions are part of the format and do not shrink with the frames, so a record of a snapshot can exceed small ones.
-        // A replica that is still without its state after the faults gets frames of the real size.
+        // A replica that still needs a snapshot after the faults gets frames of the real size.
         _hasRealFrames |= FrameBytes < SimulationOptions.RealFrameBytes && Scheduler.Now > Options.Duration && process.IsAlive
-            && process.Replicas.Any(r => r.Halt is { StateRequest: StateRequest.Lost });
+            && process.Replicas.Any(r => r.Halt is { StateRequest: StateRequest.Lost }
+                || r.Core.Configuration.Members().Any(peer => r.Core.StatusOf(peer).IsWaitingForSnapshot));
         if (machine.Death is not null)
         {
             TakeDeath(machine);

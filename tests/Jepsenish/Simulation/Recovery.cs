@@ -1,8 +1,10 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Raft;
+using RaftKv.Consensus.Raft.Messages;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Clients;
+using RaftKv.Tests.Jepsenish.Simulation.Faults;
 using RaftKv.Tests.Jepsenish.Simulation.Machines;
 using RaftKv.Tests.Jepsenish.Simulation.Oracles;
 using static RaftKv.Tests.Harness.Scheduling.SimulatedTime;
@@ -28,6 +30,13 @@ internal sealed class Recovery(Cluster cluster, Action<long> runUntil)
 
     /// <summary>A leader commits after a quorum has its entries. With small messages this takes many round trips.</summary>
     private long TimeToCatchUp => cluster.Options.AppendBytes < 1 << 20 || cluster.Options.InflightMessages < 16 ? 20 * Second : 0;
+
+    /// <summary>
+    /// Older groups do not announce the size of a snapshot. A follower whose disk was too small for one cannot tell that room has returned,
+    /// so it waits out its pause of 30 s. The leader's next repetition follows within another 30 s.
+    /// </summary>
+    private long PauseOfSnapshots => cluster.Options.Faults.Any(fault => fault.Kind == FaultKind.SmallDisk)
+        && cluster.Running.SelectMany(p => p.Replicas).All(r => r.Machine.Level < HeartbeatAcknowledged.SpaceLevel) ? 60 * Second : 0;
 
     /// <summary>
     /// True if a quorum of the group's newest configuration runs. A node without its replica counts only while the meta group is available,
@@ -76,7 +85,7 @@ internal sealed class Recovery(Cluster cluster, Action<long> runUntil)
     public void AwaitEqualReplicas()
     {
         AwaitComparison();
-        Await(() => Groups().All(AreLevel), (10 * Second) + TimeToCatchUp,
+        Await(() => Groups().All(AreLevel), (10 * Second) + TimeToCatchUp + PauseOfSnapshots,
             () => $"replicas do not catch up: {string.Join("; ", Groups().Where(g => !AreLevel(g)).Select(Describe))}");
         foreach (var group in Groups())
         {

@@ -137,7 +137,7 @@ internal sealed class WireTransport(Wire wire, Process process, SeededRandom ran
 
     /// <inheritdoc/>
     public long FreeBytes(ulong peer) =>
-        _active.TryGetValue(peer, out var end) ? Math.Max(0, process.Cluster.Options.QueuedBytes - end.Other!.UnderWay) : 0;
+        _active.TryGetValue(peer, out var end) ? Math.Max(0, process.Cluster.QueuedBytes - end.Other!.UnderWay) : 0;
 
     /// <inheritdoc/>
     public long QueuedBytes(ulong peer) => _active.TryGetValue(peer, out var end) ? end.Other!.UnderWay : 0;
