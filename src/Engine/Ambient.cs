@@ -36,9 +36,10 @@ public static class Ambient
         return bytes;
     }
 
-    /// <summary>Returns the address of a host in a simulation, which has no DNS; null outside of one. Each name has its own.</summary>
+    /// <summary>Returns the addresses of a host in a simulation; null outside of one. A name that it does not know has one of its own.</summary>
     public static IPAddress[]? FindSimulatedAddresses(string host) => s_simulator is null ? null
-        : [IPAddress.TryParse(host, out var address) ? address : new IPAddress(XxHash128.Hash(Encoding.UTF8.GetBytes(host.ToUpperInvariant())))];
+        : s_simulator.FindAddresses(host)
+        ?? [IPAddress.TryParse(host, out var address) ? address : new IPAddress(XxHash128.Hash(Encoding.UTF8.GetBytes(host.ToUpperInvariant())))];
 
     public static Guid NewGuid() => s_simulator is null ? Guid.NewGuid() : new Guid(RandomBytes(16));
 

@@ -1,3 +1,4 @@
+using System.Net;
 using System.Threading.Channels;
 
 namespace RaftKv.Engine;
@@ -20,4 +21,7 @@ public interface ISimulator
 
     /// <summary>Returns a view of a channel whose waiting readers and writers continue as events.</summary>
     Channel<T> Adopt<T>(Channel<T> channel);
+
+    /// <summary>Returns the addresses that the simulation's DNS has for a name; null if it has no entry.</summary>
+    IPAddress[]? FindAddresses(string host) => null;
 }

@@ -22,6 +22,9 @@ internal interface INodeSimulator : ISimulator
     /// <summary>Lets the node at an address accept connections and dial its peers.</summary>
     void Listen(string address);
 
+    /// <summary>Lets a node without an identity answer the join requests at its address, until the result is disposed.</summary>
+    IAsyncDisposable AnswerAt(string address, ITransportHandler handler);
+
     /// <summary>Sends a request to the node at an address, as <see cref="TcpTransport.RequestJoinAsync"/> does.</summary>
     Task<byte[]> RequestJoinAsync(string address, byte[] request, TimeSpan timeout, CancellationToken cancellationToken);
 }

@@ -1,3 +1,4 @@
+using System.Net;
 using RaftKv.Consensus.Transport;
 using RaftKv.Consensus.Transport.Introductions;
 using RaftKv.Engine;
@@ -15,17 +16,30 @@ internal sealed class NodeNetwork(Scheduler scheduler, SeededRandom random)
     private const long DialInterval = 20 * Millisecond;
 
     private readonly Dictionary<string, Endpoint> _nodes = [];
+    private readonly Dictionary<string, ITransportHandler> _searchers = [];
     private readonly HashSet<string> _isolated = [];
     private readonly HashSet<(string From, string To)> _cuts = [];
     private int _lastPort = 7000;
 
+    /// <summary>The entries of DNS. A node is reached through one if its address is that IP address with a port.</summary>
+    public Dictionary<string, IPAddress[]> Names { get; } = [];
+
     /// <summary>Returns a port that no node of this network has.</summary>
     public int TakePort() => ++_lastPort;
 
-    public ITransport Bind(string address, HandshakeRules rules, ITransportHandler handler) =>
-        _nodes.GetValueOrDefault(address) is { IsListening: true }
-            ? throw new IOException($"the address {address} is in use")
-            : _nodes[address] = new Endpoint(this, address, rules, handler);
+    public ITransport Bind(string address, HandshakeRules rules, ITransportHandler handler)
+    {
+        CheckFree(address);
+        return _nodes[address] = new Endpoint(this, address, rules, handler);
+    }
+
+    /// <summary>Lets a node without an identity answer the join requests at its address, until the result is disposed.</summary>
+    public IAsyncDisposable AnswerAt(string address, ITransportHandler handler)
+    {
+        CheckFree(address);
+        _searchers[address] = handler;
+        return new Searcher(this, address);
+    }
 
     public void Listen(string address)
     {
@@ -55,15 +69,22 @@ internal sealed class NodeNetwork(Scheduler scheduler, SeededRandom random)
     public async Task<byte[]> RequestJoinAsync(string address, byte[] request, TimeSpan timeout, CancellationToken cancellationToken)
     {
         await scheduler.SleepAsync(DrawDelay());
-        var node = Reach(address) ?? throw new IOException("Connection refused");
+        var handler = Reach(address)?.Handler ?? (_isolated.Contains(address) ? null : _searchers.GetValueOrDefault(address))
+            ?? throw new IOException("Connection refused");
         try
         {
-            return await node.Handler.OnJoinAsync(request, names: null, CancellationToken.None).WaitAsync(timeout, Ambient.Time, cancellationToken);
+            return await handler.OnJoinAsync(request, names: null, CancellationToken.None).WaitAsync(timeout, Ambient.Time, cancellationToken);
         }
         catch (TimeoutException e)
         {
             throw new IOException("the node there does not answer", e);
         }
+    }
+
+    private void CheckFree(string address)
+    {
+        if (_nodes.GetValueOrDefault(address) is { IsListening: true } || _searchers.ContainsKey(address))
+            throw new IOException($"the address {address} is in use");
     }
 
     private long DrawDelay() => random.Time(20 * Microsecond, 200 * Microsecond);
@@ -159,6 +180,15 @@ internal sealed class NodeNetwork(Scheduler scheduler, SeededRandom random)
             else
                 frame.Dispose();
         });
+    }
+
+    private sealed class Searcher(NodeNetwork network, string address) : IAsyncDisposable
+    {
+        public ValueTask DisposeAsync()
+        {
+            network._searchers.Remove(address);
+            return ValueTask.CompletedTask;
+        }
     }
 
     /// <summary>One direction of a connection.</summary>

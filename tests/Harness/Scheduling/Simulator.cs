@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Net;
 using System.Threading.Channels;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Transport;
@@ -97,6 +98,10 @@ internal sealed class Simulator : INodeSimulator
     public ITransport Bind(string address, HandshakeRules rules, ITransportHandler handler) => Network.Bind(address, rules, handler);
 
     public void Listen(string address) => Network.Listen(address);
+
+    public IAsyncDisposable AnswerAt(string address, ITransportHandler handler) => Network.AnswerAt(address, handler);
+
+    public IPAddress[]? FindAddresses(string host) => Network.Names.GetValueOrDefault(host);
 
     public Task<byte[]> RequestJoinAsync(string address, byte[] request, TimeSpan timeout, CancellationToken cancellationToken) =>
         Network.RequestJoinAsync(address, request, timeout, cancellationToken);

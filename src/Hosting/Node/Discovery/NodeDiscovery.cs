@@ -95,22 +95,20 @@ internal sealed class NodeDiscovery : ITransportHandler
     /// <summary>Returns when a cluster has admitted the node, or when it has founders to try. Listens at the node's port until then.</summary>
     /// <param name="provisional">Identity of an earlier attempt in the data directory; null if there is none.</param>
     /// <param name="lastMembers">Members of the cluster that has removed this node; null if none has.</param>
-    /// <param name="listen">The listening socket, which this method closes.</param>
+    /// <param name="listen">The listening socket, which this method closes; null in a simulation.</param>
     /// <param name="security">Proves the membership; null without TLS.</param>
     /// <param name="cancellationToken">Ends the search.</param>
     /// <exception cref="RaftKvStartException">The cluster refuses the node for a reason that does not end by itself.</exception>
     public async Task<Admission> FindPlaceAsync(
-        NodeIdentity? provisional, Membership? lastMembers, Socket listen, PeerSecurity? security, CancellationToken cancellationToken)
+        NodeIdentity? provisional, Membership? lastMembers, Socket? listen, PeerSecurity? security, CancellationToken cancellationToken)
     {
         if (provisional is not null)
             _search.Remember(provisional, lastMembers);
         if (lastMembers is not null)
             _self = _self with { CanFound = false };
-        var transport = new TransportOptions { Listen = (IPEndPoint)listen.LocalEndPoint!, Bound = listen, Security = security };
-        var listener = new Listener(transport.For(_options.ElectionTimeout), null, _ => null, this, _loggers.CreateLogger<TcpTransport>());
+        var listener = listen is null ? INodeSimulator.Current!.AnswerAt(_self.Address, this) : AnswerAt(listen, security);
         await using (listener.ConfigureAwait(false))
         {
-            listener.Start();
             Report("it asks all addresses");
             while (true)
             {
@@ -147,6 +145,14 @@ internal sealed class NodeDiscovery : ITransportHandler
 
     void ITransportHandler.OnRefused(ulong peer, RefusalCode code, string reason)
     {
+    }
+
+    private Listener AnswerAt(Socket listen, PeerSecurity? security)
+    {
+        var transport = new TransportOptions { Listen = (IPEndPoint)listen.LocalEndPoint!, Bound = listen, Security = security };
+        var listener = new Listener(transport.For(_options.ElectionTimeout), null, _ => null, this, _loggers.CreateLogger<TcpTransport>());
+        listener.Start();
+        return listener;
     }
 
     /// <summary>Returns when the identity is final, the other founders refuse the node, or a round has another result.</summary>

@@ -116,6 +116,7 @@ internal static class NodeStarter
         };
         TcpTransport? transport = null;
         ThreadedDriver? driver = null;
+        Admission? found = null;
         NodeEnvironment environment = null!;
         environment = new NodeEnvironment
         {
@@ -143,7 +144,7 @@ internal static class NodeStarter
             IsAlone = isAlone,
             Adjust = configuration => configuration with { IsOnlyVoter = isAlone, LimitsPools = simulator is null },
             MakeDriver = shards => simulator?.CreateDriver(shards) ?? (driver = new ThreadedDriver(clock, shards)),
-            Join = options.Join is null && readmission is null ? null : () => JoinAsync().ForBlocking().GetAwaiter().GetResult(),
+            Join = options.Join is null && readmission is null ? null : () => found ?? JoinAsync().ForBlocking().GetAwaiter().GetResult(),
         };
         async Task<Admission?> JoinAsync()
         {
@@ -151,8 +152,8 @@ internal static class NodeStarter
             var lastMembers = provisional is null ? null : DataDirectory.FindLastMembers(files, options.DataDirectory);
             var (address, unbound) = (options.ListenAddress ?? self.Address, hasSockets && bound is null ? listen : null);
             if (discovery is not null)
-                return await discovery.FindPlaceAsync(provisional, lastMembers, Listen(self, address, listen), security, cancellationToken)
-                    .ConfigureAwait(false);
+                return await discovery.FindPlaceAsync(
+                    provisional, lastMembers, hasSockets ? Listen(self, address, listen) : null, security, cancellationToken).ConfigureAwait(false);
             var place = readmission is null ? null
                 : await readmission.TryJoinAsync(self, provisional, lastMembers, security, CheckPort, cancellationToken).ConfigureAwait(false);
             if (place is not null || options.Join is null)
@@ -169,6 +170,9 @@ internal static class NodeStarter
         OpenNode? node = null;
         try
         {
+            // A simulation has one thread, on which blocked nodes cannot wait for each other.
+            if (simulator is not null && discovery is not null && DataDirectory.Identify(files, options.DataDirectory) is null)
+                found = await JoinAsync().ConfigureAwait(false);
             node = Open(options, environment, loggers) with { Security = security, CanAskAddresses = !isAlone };
             files.StopWaiting();
             var hasJoined = options.Join is not null || node.Directory.Identity.Number > (ulong)node.Directory.Identity.FounderCount;
