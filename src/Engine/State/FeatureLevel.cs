@@ -16,7 +16,7 @@ public static class FeatureLevel
     /// Highest level of a released version. It is frozen, like all below it: a change of replicated behaviour or of a format needs a
     /// <see cref="Current"/> level above it (<c>FrozenLevelTests</c>).
     /// </summary>
-    public const int Released = 5;
+    public const int Released = 6;
 
     /// <summary>Highest level that this program understands.</summary>
     public const int Current = 6;

@@ -45,9 +45,18 @@ public class FrozenLevelTests
         "ClientFrame", "GroupReach", "OperationKind", "OperationStatus", "RequestType",
     ];
 
+    /// <summary>Further such types from level 6 on.</summary>
+    private static readonly string[] Level6NumberTypes =
+    [
+        "CheckState", "EntryMargin", "ExpectedCommand", "FieldForm", "HistoryStream", "NetGrowth", "OrderTimeCommand", "QueuePause", "RevisionClock",
+        "SharedBatch", "SubscriptionKeys", "TraceInId",
+    ];
+
     private delegate IEnumerable<byte[]> LogSource(int log, CommandDriver group, CommandGenerator generator);
 
     public static TheoryData<int> LevelsWithScripts => [.. Enumerable.Range(5, FeatureLevel.Released - 4)];
+
+    public static TheoryData<int> LevelsWithNetGrowth => [.. Enumerable.Range(6, FeatureLevel.Released - 5)];
 
     public static TheoryData<int> Levels => [.. Enumerable.Range(FirstRecorded, FeatureLevel.Released - FirstRecorded + 1)];
 
@@ -79,6 +88,11 @@ public class FrozenLevelTests
     public void Each_command_of_scripts_keeps_its_prediction_and_its_commit(int level) =>
         Compare($"level-{level}-scripts.txt", canGrow: false, [.. Enum.GetValues<CommandKind>()
             .Where(kind => FeatureLevel.Of(kind) <= level && ExpectedCommand.Allows(kind)).Select(kind => DescribeCommit(kind, level))]);
+
+    [Theory]
+    [MemberData(nameof(LevelsWithNetGrowth))]
+    public void Recorded_raises_shared_batches_quotas_and_moves_give_the_same_results_and_states(int level) => Replay($"level-{level}-growth-logs.gz",
+        level, (log, group, generator) => new Level6Log(group, generator).Generate(hasLongScripts: log == 0));
 
     private static void Replay(string name, int level, LogSource source)
     {
@@ -181,7 +195,7 @@ public class FrozenLevelTests
     {
         Type[] types =
             [.. typeof(CommandKind).Assembly.GetTypes(), .. typeof(Introduction).Assembly.GetTypes(), .. typeof(Tenant).Assembly.GetTypes()];
-        foreach (var name in level < 5 ? NumberTypes : NumberTypes.Concat(Level5NumberTypes))
+        foreach (var name in NumberTypes.Concat(level < 5 ? [] : Level5NumberTypes).Concat(level < 6 ? [] : Level6NumberTypes))
         {
             foreach (var field in types.Single(t => t.Name == name).GetFields(Statics).Where(f => f.IsLiteral))
                 yield return $"{name}.{field.Name} = {field.GetRawConstantValue()}";

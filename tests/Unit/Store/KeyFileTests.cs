@@ -17,7 +17,7 @@ public sealed class KeyFileTests
     private const int Keys = 600, ValueBytes = 1_000;
     private const string Second = "/store/keys.1";
 
-    private static readonly FasterStoreOptions Options = Small with { CompactionFloor = 1 << 30, SegmentBytes = 4 << 20 };
+    internal static readonly FasterStoreOptions Options = Small with { CompactionFloor = 1 << 30, SegmentBytes = 4 << 20 };
 
     [Theory]
     [InlineData(0, true)]
@@ -218,7 +218,7 @@ public sealed class KeyFileTests
     }
 
     /// <summary>Leaves each kind of garbage in the log.</summary>
-    private static StoreFixture Fill(FasterStoreOptions options, int keys = Keys, int first = 0)
+    internal static StoreFixture Fill(FasterStoreOptions options, int keys = Keys, int first = 0)
     {
         var fixture = new StoreFixture(options);
         for (var key = first; key < first + keys; key++)
