@@ -106,10 +106,11 @@ public sealed class SharedRequestTests : IDisposable
     }
 
     [Theory]
-    [InlineData(true, true)]
-    [InlineData(false, true)]
-    [InlineData(true, false)]
-    public async Task Reads_and_writes_over_several_groups_form_a_transaction_if_the_groups_fail_together(bool hasSameNodes, bool hasLeaders)
+    [InlineData(true, true, 9)]
+    [InlineData(false, true, 31)]
+    [InlineData(true, false, 94)]
+    public async Task Reads_and_writes_over_several_groups_form_a_transaction_if_the_groups_fail_together(
+        bool hasSameNodes, bool hasLeaders, int writes)
     {
         await _client.DoAsync("AUTH", "shop", await _fixture.CreateTenantAsync("shop", new() { Partitions = 4 }));
         await RunAsync("SET shared-key-0 0");
@@ -119,7 +120,7 @@ public sealed class SharedRequestTests : IDisposable
         var replies = await RunAsync(string.Join('|', numbers.Select(i => $"SET shared-key-{i} {i}|GET shared-key-{i - 1}|GET shared-key-{i + 1}")));
         Assert.Equal(string.Join(' ', numbers.Select(i => $"+OK {i - 1} $-1")), replies);
         Assert.Equal(hasSameNodes && hasLeaders, _writes.Contains(0));
-        Assert.Equal(hasSameNodes && hasLeaders, _writes.Count <= 20);
+        Assert.Equal(writes, _writes.Count);
     }
 
     [Fact]
@@ -142,6 +143,7 @@ public sealed class SharedRequestTests : IDisposable
         client.Send("SET a 1 XX\r\nSET b 1\r\n");
         fixture.Executor.TurnLast();
         await Wait.UntilAsync(() => fixture.Executor.Waiting == 3);
+        Assert.Equal("", client.Received());
         fixture.Executor.Turn();
         Assert.Equal("+OK\r\n$-1\r\n+OK\r\n", await client.ReceiveAsync(15));
     }
