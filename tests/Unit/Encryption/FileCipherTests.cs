@@ -1,4 +1,5 @@
 using RaftKv.Engine.Encryption;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Encryption;
@@ -82,11 +83,9 @@ public sealed class FileCipherTests
         var cipher = _key.CreateCipher(_salt);
         var piece = new byte[1000];
         SealAndOpen(1000);
-        var before = GC.GetAllocatedBytesForCurrentThread();
-        SealAndOpen(1000);
 
         // The queue of idle ciphers may begin another segment.
-        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 2000);
+        Assert.InRange(Allocations.Of(() => SealAndOpen(1000)), 0, 2000);
 
         void SealAndOpen(int times)
         {

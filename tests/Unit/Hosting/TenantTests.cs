@@ -3,6 +3,7 @@ using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
+using RaftKv.Tests.Harness;
 using Xunit;
 using OperationStatus = RaftKv.Consensus.Groups.OperationStatus;
 
@@ -302,15 +303,8 @@ public sealed class TenantTests : IDisposable
         await _tenant.PutAsync("k", "value");
         _executor.HasLease = true;
         var (key, into) = ((ReadOnlyMemory<byte>)"k"u8.ToArray(), new ArrayBufferWriter<byte>(64));
-        Assert.Equal(0, Measure());
-
-        long Measure()
-        {
-            Read(2_000);
-            var before = GC.GetAllocatedBytesForCurrentThread();
-            Read(2_000);
-            return GC.GetAllocatedBytesForCurrentThread() - before;
-        }
+        Read(2_000);
+        Assert.Equal(0, Allocations.Of(() => Read(2_000)));
 
         void Read(int count)
         {

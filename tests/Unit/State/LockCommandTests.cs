@@ -8,6 +8,7 @@ using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.State;
 using Xunit;
 
@@ -300,17 +301,10 @@ public sealed class LockCommandTests : IDisposable
         for (var i = 0; i < LockValue.MaxClaims; i++)
             Acquire($"{i}", wait: true);
         Assert.Equal(ResultStatus.NotYet, StatusOf("999"));
-        Assert.InRange(BytesTakenBy(() => StatusOf("999")), 0, 2_000);
-        Assert.InRange(BytesTakenBy(() => Standing("")), 0, 2_000);
+        Assert.InRange(Allocations.Of(() => StatusOf("999")), 0, 2_000);
+        Assert.InRange(Allocations.Of(() => Standing("")), 0, 2_000);
         Renew("999");
-        Assert.InRange(BytesTakenBy(() => Renew("999")), 0, BytesPerClaim * LockValue.MaxClaims);
-
-        static long BytesTakenBy(Func<object> act)
-        {
-            var before = GC.GetAllocatedBytesForCurrentThread();
-            act();
-            return GC.GetAllocatedBytesForCurrentThread() - before;
-        }
+        Assert.InRange(Allocations.Of(() => Renew("999")), 0, BytesPerClaim * LockValue.MaxClaims);
     }
 
     [Fact]

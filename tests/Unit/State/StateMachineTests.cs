@@ -7,6 +7,7 @@ using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
+using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.State;
 using Xunit;
 
@@ -100,9 +101,7 @@ public sealed class StateMachineTests : IDisposable
         PutCommand.Encode(command, "key"u8, new byte[100], returnOld: true);
         var index = 1UL;
         Run(70_000);
-        var before = GC.GetAllocatedBytesForCurrentThread();
-        Run(10_000);
-        Assert.Equal(0, GC.GetAllocatedBytesForCurrentThread() - before);
+        Assert.Equal(0, Allocations.Of(() => Run(10_000)));
 
         void Run(int count)
         {

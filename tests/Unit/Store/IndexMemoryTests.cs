@@ -5,6 +5,7 @@ using RaftKv.Engine;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.HybridLog;
 using RaftKv.Engine.Store.Keys;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Store;
@@ -234,9 +235,7 @@ public sealed class IndexMemoryTests
     {
         if (tree is null or ValueType)
             return 0;
-        var before = GC.GetAllocatedBytesForCurrentThread();
-        GC.KeepAlive(Copy(tree));
-        var own = GC.GetAllocatedBytesForCurrentThread() - before;
+        var own = Allocations.Of(() => GC.KeepAlive(Copy(tree)));
         var parts = tree as object?[] ?? tree.GetType().GetFields(BindingFlags.Instance | BindingFlags.NonPublic).Select(f => f.GetValue(tree));
         return own + parts.Sum(AllocatedBytes);
     }

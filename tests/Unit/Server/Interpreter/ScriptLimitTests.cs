@@ -1,4 +1,5 @@
 using RaftKv.Redis.Scripts.Interpreter;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Interpreter;
@@ -163,9 +164,8 @@ public sealed class ScriptLimitTests
         for (var size = 20_000; size < 40_000; size += size / 8)
         {
             var source = "local a, t " + string.Concat(Enumerable.Repeat(statement, size / statement.Length));
-            var before = GC.GetAllocatedBytesForCurrentThread();
-            Assert.NotNull(LuaCompiler.Compile(source, new CompilerClock(false), out _));
-            Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, CompiledScript.CompileBytes(source.Length));
+            var bytes = Allocations.Of(() => Assert.NotNull(LuaCompiler.Compile(source, new CompilerClock(false), out _)));
+            Assert.InRange(bytes, 0, CompiledScript.CompileBytes(source.Length));
         }
     }
 
