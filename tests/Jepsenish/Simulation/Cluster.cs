@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
+using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
 using RaftKv.Consensus.Transport;
@@ -27,7 +28,7 @@ internal sealed class Cluster
 
     private readonly Dictionary<uint, ulong> _termsAtStop = [];
     private readonly List<Machine> _machines;
-    private bool _hasRealFrames;
+    private bool _hasOversizedRecord, _hasRealFrames;
 
     public Cluster(SimulationOptions options, Story story)
     {
@@ -292,13 +293,21 @@ internal sealed class Cluster
         }
     }
 
+    /// <summary>
+    /// Notes a chunk of a snapshot that one record has made too long for a frame. The limits of sessions are part of the format and do not shrink
+    /// with the frames, so their records can do that. The clients' values fill at most a third of a frame.
+    /// </summary>
+    /// <param name="bytes">Length of the chunk.</param>
+    /// <param name="requestedBytes">Length after which the chunk takes no further record. The bytes beyond it are of its last record.</param>
+    public void OnSnapshotChunk(int bytes, int requestedBytes) =>
+        _hasOversizedRecord |= bytes > PeerOutbox.LargestCommandIn(FrameBytes) && bytes - requestedBytes > FrameBytes / 2;
+
     /// <summary>Called after an event in a process, which may have ended the process.</summary>
     public void AfterEvent(Process process)
     {
         var machine = process.Machine;
-        // The limits of sessions are part of the format and do not shrink with the frames, so a record of a snapshot can exceed small ones.
-        // A replica that still needs a snapshot after the faults gets frames of the real size.
-        _hasRealFrames |= FrameBytes < SimulationOptions.RealFrameBytes && Scheduler.Now > Options.Duration && process.IsAlive
+        // A replica that still needs a snapshot after the faults gets frames of the real size, but only if a record cannot pass the small ones.
+        _hasRealFrames |= _hasOversizedRecord && Scheduler.Now > Options.Duration && process.IsAlive
             && process.Replicas.Any(r => r.Halt is { StateRequest: StateRequest.Lost }
                 || r.Core.Configuration.Members().Any(peer => r.Core.StatusOf(peer).IsWaitingForSnapshot));
         if (machine.Death is not null)

@@ -252,6 +252,7 @@ internal sealed class Process : IProcess
                 new PoisonedStore(MemoryStateStore.Open(_disk, path), Machine), Machine, _cluster.Chains, Scheduler.Work)
             {
                 IsStarting = () => Node is null,
+                OnSnapshotChunk = _cluster.OnSnapshotChunk,
                 AllowedGarbage = _cluster.Options.FollowsData && _cluster.Options.Seed % 2 == 0 ? 200 : int.MaxValue,
             });
         }

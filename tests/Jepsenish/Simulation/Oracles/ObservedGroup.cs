@@ -44,6 +44,9 @@ internal sealed class ObservedGroup : IGroupState
     /// <summary>True if the state was changed on this machine alone, and no snapshot has replaced it.</summary>
     public bool IsWrong { get; private set; }
 
+    /// <inheritdoc cref="ObservedStore.OnSnapshotChunk"/>
+    public required Action<int, int> OnSnapshotChunk { get; init; }
+
     private static ReadOnlySpan<byte> KeyOfChange => "changed on one machine"u8;
 
     public uint Group => _state.Group;
@@ -217,7 +220,7 @@ internal sealed class ObservedGroup : IGroupState
     {
         if (!IsWrong)
             _chains.OnSnapshot(_node, Group, Applied, HashOfUsers(), "taken");
-        return _state.OpenSnapshot(level);
+        return new Reading(this, _state.OpenSnapshot(level));
     }
 
     public ISnapshotWriter BeginInstall() => new Installation(this, _state.BeginInstall());
@@ -264,6 +267,21 @@ internal sealed class ObservedGroup : IGroupState
             return;
         _changedPartitions.Add(space.Partition);
         _changes.Add(Mix(Mix(Mix(Mix(Mix(0, space.Order), what), Crc32C.Compute(key)), header), Crc32C.Compute(value)));
+    }
+
+    private sealed class Reading(ObservedGroup group, ISnapshotReader reader) : ISnapshotReader
+    {
+        public AppliedPosition Position => reader.Position;
+
+        public bool ReadChunk(PooledBuffer into, int maxBytes)
+        {
+            var start = into.Length;
+            var isRead = reader.ReadChunk(into, maxBytes);
+            group.OnSnapshotChunk(into.Length - start, maxBytes);
+            return isRead;
+        }
+
+        public void Dispose() => reader.Dispose();
     }
 
     private sealed class Installation(ObservedGroup group, ISnapshotWriter writer) : ISnapshotWriter

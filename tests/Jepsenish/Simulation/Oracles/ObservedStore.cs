@@ -20,6 +20,9 @@ internal sealed class ObservedStore(IStateStore store, Machine machine, StateCha
     private bool _wantsCheckpoint;
     private int _garbage;
 
+    /// <summary>Called with the length of each chunk that is read from a snapshot, and the length that was asked for.</summary>
+    public required Action<int, int> OnSnapshotChunk { get; init; }
+
     public IReadOnlyCollection<uint> Groups => store.Groups;
 
     public bool IsDiskFull => store.IsDiskFull || machine.Faults.IsFullForStores;
@@ -82,7 +85,7 @@ internal sealed class ObservedStore(IStateStore store, Machine machine, StateCha
 
         // The state found by a process comes from a checkpoint.
         machine.Ledger.Group(group).OnCheckpointed(state.Applied.Index);
-        _groups.Add(group, known = new ObservedGroup(state, machine, chains, work, CheckRoom));
+        _groups.Add(group, known = new ObservedGroup(state, machine, chains, work, CheckRoom) { OnSnapshotChunk = OnSnapshotChunk });
         return known;
     }
 
