@@ -16,6 +16,14 @@ internal sealed class DataRecorder(string host, string release, string folder)
     /// <summary>Small log segments and checkpoints, so that a directory has several of both.</summary>
     private const string SmallFiles = """{ "logSegmentBytes": 1048576, "checkpointBytes": 1048576 }""";
 
+    /// <summary>The least memory, with which a store gets key files from 64 MiB on, and no other copy of the values.</summary>
+    private const string SmallMemory = """
+        { "logSegmentBytes": "2MiB", "checkpointBytes": "1MiB", "storeMemoryBytes": "128MiB", "retainedLogBytes": 0, "changeHistoryBytes": "1MiB" }
+        """;
+
+    /// <summary>Name of the recorded directory with key files. It has no other content.</summary>
+    public const string LargeNode = "large-node-stopped";
+
     /// <summary>Name of the recorded archive, and of its directory in the packed file.</summary>
     public const string Archive = "archive";
 
@@ -46,6 +54,8 @@ internal sealed class DataRecorder(string host, string release, string folder)
         await RecordAsync("encrypted-node-stopped", "one node with encrypted data, stopped in order", 1, SmallFiles, StopAsync, isEncrypted: true);
         await RecordAsync("encrypted-node-killed", "one node with encrypted data, killed under writes", 1, SmallFiles, KillAsync, isEncrypted: true);
         await RecordArchiveAsync();
+        if (ReleasedHost.HasLevel6(release))
+            await RecordAsync(LargeNode, "one node whose store has key files, stopped in order", 1, SmallMemory, StopAsync);
     }
 
     private async Task RecordAsync(string name, string what, int nodes, string? config, Func<RealCluster, StoredContent, Task<List<Question>>> end,
@@ -66,7 +76,7 @@ internal sealed class DataRecorder(string host, string release, string folder)
             // Encrypted data cannot be compressed, and three nodes have three copies, so these directories get less data.
             var isSmall = isEncrypted || nodes > 1;
             using var content = new StoredContent(cluster, isSmall ? ["default"] : AllTenants, release, key) { IsSmall = isSmall };
-            await content.WriteAsync();
+            await (name == LargeNode ? content.WritePagesAsync() : content.WriteAsync());
             var questions = await AskAsync(cluster.Nodes[0], content.Questions, content.Tenants);
             questions.AddRange(await end(cluster, content));
             await WriteAsync(name, what, content, questions);

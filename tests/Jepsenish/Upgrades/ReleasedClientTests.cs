@@ -22,6 +22,8 @@ public sealed class ReleasedClientTests : IDisposable
     [SkippableTheory]
     [InlineData(ReleasedHost.Fourth, true)]
     [InlineData(ReleasedHost.Fourth, false)]
+    [InlineData(ReleasedHost.Fifth, true)]
+    [InlineData(ReleasedHost.Fifth, false)]
     [InlineData(ReleasedHost.Latest, true)]
     [InlineData(ReleasedHost.Latest, false)]
     public async Task A_client_works_with_released_nodes_through_their_upgrade_and_through_later_restarts(string release, bool isClientReleased)

@@ -5,6 +5,7 @@ using System.Text.Json.Nodes;
 using RaftKv.Consensus.Groups.Clock;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.State;
+using RaftKv.Hosting.Watches;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Jepsenish.Nemesis;
 using RaftKv.Tests.Jepsenish.Scenarios;
@@ -31,7 +32,9 @@ public class ReleasedDataTests
 
     public static IEnumerable<object[]> EarlierClusters => ClustersOf(release => release != ReleasedHost.Latest);
 
-    public static IEnumerable<object[]> EarlierClustersWithQueues => ClustersOf(r => r != ReleasedHost.Latest && ReleasedHost.HasCollections(r));
+    public static IEnumerable<object[]> LatestServices => ServicesOf(release => release == ReleasedHost.Latest);
+
+    public static IEnumerable<object[]> EarlierServices => ServicesOf(r => r != ReleasedHost.Latest && ReleasedHost.HasCollections(r));
 
     public static TheoryData<string> EarlierArchives => [.. ReleasesWithArchive().Where(release => release != ReleasedHost.Latest)];
 
@@ -57,18 +60,19 @@ public class ReleasedDataTests
     public Task An_earlier_release_opens_its_directory_again(string release, string name) => GoBackAsync(release, name);
 
     [SkippableTheory]
-    [MemberData(nameof(LatestClusters))]
+    [MemberData(nameof(LatestServices))]
     public Task A_service_continues_with_the_data_of_the_latest_release(string release, string name) => ContinueAsync(release, name);
 
     [SkippableTheory]
     [Trait(Tier.Name, Tier.Wide.Releases)]
-    [MemberData(nameof(EarlierClustersWithQueues))]
+    [MemberData(nameof(EarlierServices))]
     public Task A_service_continues_with_the_data_of_an_earlier_release(string release, string name) => ContinueAsync(release, name);
 
     [SkippableTheory]
     [Trait(Tier.Name, Tier.Wide.Releases)]
     [InlineData(ReleasedHost.Third, 3)]
     [InlineData(ReleasedHost.Fourth, 4)]
+    [InlineData(ReleasedHost.Fifth, 5)]
     [InlineData(ReleasedHost.Latest, FeatureLevel.Released)]
     public async Task A_released_service_continues_with_the_data_of_the_current_version(string release, int level)
     {
@@ -87,6 +91,35 @@ public class ReleasedDataTests
             Directory.Delete(directory, recursive: true);
         }
     }
+
+    [SkippableTheory]
+    [InlineData(ReleasedHost.Sixth, "one-node-stopped")]
+    [InlineData(ReleasedHost.Sixth, "encrypted-node-stopped")]
+    public async Task A_watch_continues_with_the_history_that_a_release_has_saved(string release, string name)
+    {
+        await UseClusterAsync(release, name, null, ServiceContent.CheckChangesAsync);
+        // The log alone does not have these changes.
+        await UseClusterAsync(release, name, null, (cluster, keyFile) =>
+        {
+            File.Delete(Path.Combine(cluster.Nodes[0].DataDirectory, "history"));
+            return Assert.ThrowsAsync<HistoryCompactedException>(() => ServiceContent.CheckChangesAsync(cluster, keyFile));
+        });
+    }
+
+    /// <summary>A start deletes each key file that it refuses. The file that is cut short shows that the start has read the files.</summary>
+    [SkippableTheory]
+    [InlineData(ReleasedHost.Sixth)]
+    public Task A_start_uses_released_key_files(string release) => UseClusterAsync(release, DataRecorder.LargeNode, null, async (cluster, _) =>
+    {
+        var paths = Directory.GetFiles(cluster.Nodes[0].DataDirectory, "keys.*", SearchOption.AllDirectories).Order(StringComparer.Ordinal).ToList();
+        Assert.Equal(2, paths.Count);
+        await File.WriteAllBytesAsync(paths[1], (await File.ReadAllBytesAsync(paths[1]))[..^1]);
+        paths.ForEach(path => File.SetLastWriteTimeUtc(path, DateTime.UnixEpoch));
+        await cluster.StartAsync();
+        await Bench.AwaitWritesAsync(cluster.Nodes[0]);
+        Assert.Equal([true, false], paths.Select(path => File.GetLastWriteTimeUtc(path) == DateTime.UnixEpoch));
+        Assert.Equal([], await DifferencesAsync(cluster, Path.Combine(ReleaseCommand.Folder, release, $"{DataRecorder.LargeNode}.txt")));
+    });
 
     [SkippableFact]
     public Task An_archive_of_the_latest_release_is_restored_whole() => RestoreAsync(ReleasedHost.Latest);
@@ -107,7 +140,7 @@ public class ReleasedDataTests
         await NodeCommand.RunAsync(RealCluster.BuiltServer(), node, "import", path);
         Assert.Equal([], await DifferencesAsync(bench.Cluster, Path.Combine(ReleaseCommand.Folder, release, DataRecorder.ExportAnswers)));
         await StopAsync(node);
-        await ServiceContent.CheckImportAsync(bench.Cluster);
+        await ServiceContent.CheckImportAsync(bench.Cluster, release);
     }
 
     /// <summary>The format is frozen: a released import refuses unknown fields, except in the first line. Keys have any order.</summary>
@@ -145,8 +178,8 @@ public class ReleasedDataTests
         return await reader.ReadToEndAsync();
     }
 
-    private static Task ContinueAsync(string release, string name) =>
-        UseClusterAsync(release, name, null, (cluster, keyFile) => ServiceContent.CheckAsync(cluster, release, cluster.Nodes, keyFile));
+    private static Task ContinueAsync(string release, string name) => UseClusterAsync(release, name, null,
+        (cluster, keyFile) => ServiceContent.CheckAsync(cluster, release, cluster.Nodes, keyFile, isRestored: false));
 
     /// <summary>A restore of today gives what the released program's own restore gave.</summary>
     private static async Task RestoreAsync(string release)
@@ -162,7 +195,7 @@ public class ReleasedDataTests
             return;
         var node = bench.Cluster.Nodes[0];
         await StopAsync(node);
-        await ServiceContent.CheckAsync(bench.Cluster, release, [node], keyFile: null);
+        await ServiceContent.CheckAsync(bench.Cluster, release, [node], keyFile: null, isRestored: true);
     }
 
     private static async Task GoBackAsync(string release, string name) => await OpenAsync(release, name, await ReleasedHost.FindOrSkipAsync(release));
@@ -244,6 +277,9 @@ public class ReleasedDataTests
 
     private static IEnumerable<object[]> ClustersOf(Func<string, bool> isWanted) =>
         Recorded().Where(r => r.Name != DataRecorder.Archive && isWanted(r.Release)).Select(r => new object[] { r.Release, r.Name });
+
+    private static IEnumerable<object[]> ServicesOf(Func<string, bool> isWanted) =>
+        ClustersOf(isWanted).Where(row => row[1] is not DataRecorder.LargeNode);
 
     /// <summary>The machine that has recorded the data would measure the stop with its monotonic clock, which can miss a suspension.</summary>
     private static void PretendReboot(string clocks)

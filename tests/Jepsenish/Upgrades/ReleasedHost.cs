@@ -10,11 +10,11 @@ namespace RaftKv.Tests.Jepsenish.Upgrades;
 /// </summary>
 internal static class ReleasedHost
 {
-    /// <summary>Commits of the releases 0.1 to 0.5.</summary>
-    public const string First = "e7eee23", Second = "032d0659", Third = "884940f6", Fourth = "e50dc8d5", Fifth = "fc51c2a2";
+    /// <summary>Commits of the releases 0.1 to 0.6.</summary>
+    public const string First = "e7eee23", Second = "032d0659", Third = "884940f6", Fourth = "e50dc8d5", Fifth = "fc51c2a2", Sixth = "5f27512b";
 
     /// <summary>Commit of the latest release, from which the gate upgrades.</summary>
-    public const string Latest = Fifth;
+    public const string Latest = Sixth;
 
     private static readonly TimeSpan BuildTime = TimeSpan.FromMinutes(8);
 
@@ -26,6 +26,9 @@ internal static class ReleasedHost
 
     /// <summary>True if a release has feature level 5: scripts, indexes, reminders and exports.</summary>
     public static bool HasLevel5(string commit) => HasLevel4(commit) && commit != Fourth;
+
+    /// <summary>True if a release has feature level 6: declared sets, subscriptions, users, pauses, key files and the file <c>history</c>.</summary>
+    public static bool HasLevel6(string commit) => HasLevel5(commit) && commit != Fifth;
 
     /// <summary>Returns the path of the program. Skips the test if the history lacks the commit.</summary>
     public static async Task<string> FindOrSkipAsync(string commit) =>
@@ -74,14 +77,24 @@ internal static class ReleasedHost
             await RequireAsync("git", root, "archive", "--output", Path.Combine(source, "source.tar"), commit, "src", "Directory.*",
                 "global.json", ".editorconfig", ":(exclude)*packages.lock.json");
             await RequireAsync("tar", source, "xf", "source.tar");
-            await RequireAsync("dotnet", source, "build", "src/Server", "-c", "Release", "-p:RunAnalyzers=false", "-p:NuGetAudit=false",
-                "-p:TreatWarningsAsErrors=false", "-p:GenerateDocumentationFile=false", "-p:DebugType=none", $"-p:SourceRevisionId={commit}");
+            var server = await BuildProjectAsync("Server");
+            // The server does not use this package, but the services of the tests load it from the same folder.
+            const string Identity = "RaftKv.Identity.dll";
+            if (HasLevel6(commit))
+                File.Copy(Path.Combine(await BuildProjectAsync("Identity"), Identity), Path.Combine(server, Identity));
             if (!Directory.Exists(host))
-                Directory.Move(Path.Combine(source, "artifacts", "bin", "RaftKv.Server", "release"), host);
+                Directory.Move(server, host);
         }
         finally
         {
             Directory.Delete(source, recursive: true);
+        }
+
+        async Task<string> BuildProjectAsync(string name)
+        {
+            await RequireAsync("dotnet", source, "build", $"src/{name}", "-c", "Release", "-p:RunAnalyzers=false", "-p:NuGetAudit=false",
+                "-p:TreatWarningsAsErrors=false", "-p:GenerateDocumentationFile=false", "-p:DebugType=none", $"-p:SourceRevisionId={commit}");
+            return Path.Combine(source, "artifacts", "bin", $"RaftKv.{name}", "release");
         }
     }
 

@@ -23,15 +23,17 @@ public class RollingUpgradeTests(ITestOutputHelper output)
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
     private static readonly string Today = RealCluster.BuiltServer();
 
-    public static TheoryData<string> EarlierReleases =>
-        [.. Directory.GetDirectories(ReleaseCommand.Folder).Select(d => Path.GetFileName(d)!).Except([ReleasedHost.Latest, ReleasedHost.Fourth])];
+    public static TheoryData<string> EarlierReleases => [.. Directory.GetDirectories(ReleaseCommand.Folder)
+        .Select(d => Path.GetFileName(d)!).Except([ReleasedHost.Latest, ReleasedHost.Fifth, ReleasedHost.Fourth])];
 
     [SkippableFact]
     public Task A_cluster_is_upgraded_node_by_node_and_no_request_that_retries_once_is_lost() => UpgradeAsync(ReleasedHost.Latest);
 
-    [SkippableFact]
+    [SkippableTheory]
     [Trait(Tier.Name, Tier.Wide.Releases)]
-    public Task An_upgrade_that_raises_the_feature_level_loses_no_request_and_is_final() => UpgradeAsync(ReleasedHost.Fourth);
+    [InlineData(ReleasedHost.Fourth)]
+    [InlineData(ReleasedHost.Fifth)]
+    public Task An_upgrade_that_raises_the_feature_level_loses_no_request_and_is_final(string release) => UpgradeAsync(release);
 
     [SkippableTheory]
     [Trait(Tier.Name, Tier.Soak)]

@@ -48,25 +48,42 @@ internal static class ServiceContent
         await RunServicesAsync([CreateService(node.DataDirectory, MembersOf(cluster), keyFile: null, run: null, keepsLevel: true)],
             async service => await service.Tenants.CreateAsync(Tenants[1]));
         await WriteAsync(release, node.DataDirectory, MembersOf(cluster), keyFile: null);
-        await ReleasedAssemblies.Bind(cluster.Executable, CheckDirectoriesAsync)(release, [node.DataDirectory], MembersOf(cluster), null);
+        var check = ReleasedAssemblies.Bind(cluster.Executable, CheckDirectoriesAsync);
+        await check(release, [node.DataDirectory], MembersOf(cluster), null, false);
     }
 
     /// <summary>Runs services in place of stopped nodes. They use up the messages, the permits and the run of the schedule.</summary>
-    public static Task CheckAsync(RealCluster cluster, string release, IEnumerable<RealNode> stopped, string? keyFile) =>
-        CheckDirectoriesAsync(release, [.. stopped.Select(n => n.DataDirectory)], MembersOf(cluster), keyFile);
+    public static Task CheckAsync(RealCluster cluster, string release, IEnumerable<RealNode> stopped, string? keyFile, bool isRestored) =>
+        CheckDirectoriesAsync(release, [.. stopped.Select(n => n.DataDirectory)], MembersOf(cluster), keyFile, isRestored);
+
+    /// <summary>Runs a service in place of the only node, and continues a watch from before its stop.</summary>
+    public static Task CheckChangesAsync(RealCluster cluster, string? keyFile) =>
+        RunServicesAsync([CreateService(Assert.Single(cluster.Nodes).DataDirectory, MembersOf(cluster), keyFile, run: null)],
+            node => DeclaredContent.CheckChangesAsync(node.DefaultTenant));
 
     /// <summary>Runs a service in place of the only node, which has imported the default tenant and is stopped.</summary>
-    public static Task CheckImportAsync(RealCluster cluster) =>
-        RunServicesAsync([CreateService(Assert.Single(cluster.Nodes).DataDirectory, MembersOf(cluster), keyFile: null, run: null)], async node =>
+    public static Task CheckImportAsync(RealCluster cluster, string release)
+    {
+        var hasLevel6 = ReleasedHost.HasLevel6(release);
+        var service = CreateService(Assert.Single(cluster.Nodes).DataDirectory, MembersOf(cluster), keyFile: null, run: null, hasUsers: hasLevel6);
+        return RunServicesAsync([service], async node =>
         {
+            if (hasLevel6)
+                await DeclaredContent.CheckAsync(service.Services, [Tenants[0]], isCopy: true);
             await CheckQueuesAsync(node.DefaultTenant);
             await RecordContent.CheckAsync(node.DefaultTenant);
         });
+    }
 
-    private static async Task CheckDirectoriesAsync(string release, string[] directories, Dictionary<string, string> members, string? keyFile)
+    private static async Task CheckDirectoriesAsync(
+        string release, string[] directories, Dictionary<string, string> members, string? keyFile, bool isRestored)
     {
-        await RunServicesAsync([.. directories.Select(d => CreateService(d, members, keyFile, run: null))], async node =>
+        var hasLevel6 = ReleasedHost.HasLevel6(release);
+        List<IHost> services = [.. directories.Select(d => CreateService(d, members, keyFile, run: null, hasUsers: hasLevel6))];
+        await RunServicesAsync(services, async node =>
         {
+            if (hasLevel6)
+                await DeclaredContent.CheckAsync(services[0].Services, Tenants, isRestored);
             foreach (var tenant in Tenants)
             {
                 await CheckQueuesAsync(node.Tenants.Open(tenant));
@@ -101,7 +118,8 @@ internal static class ServiceContent
         await RunServicesAsync([CreateService(directory, members, keyFile, run: null, keepsLevel: true)],
             node => node.DefaultTenant.PutAsync(PlanKey, $"2021-01-01T00:00:00+00:00\n{Cron}\nUTC").AsTask());
         var run = new TaskCompletionSource<string>(TaskCreationOptions.RunContinuationsAsynchronously);
-        await RunServicesAsync([CreateService(directory, members, keyFile, run, keepsLevel: true)], async node =>
+        var service = CreateService(directory, members, keyFile, run, keepsLevel: true, hasUsers: ReleasedHost.HasLevel6(release));
+        await RunServicesAsync([service], async node =>
         {
             await node.DefaultTenant.PutAsync(InterruptedKey, await run.Task);
             foreach (var tenant in Tenants)
@@ -112,6 +130,9 @@ internal static class ServiceContent
                 await using var limiter = LimiterOf(node.Tenants.Open(tenant));
                 Assert.True((await limiter.AcquireAsync(2)).IsAcquired);
             }
+
+            if (ReleasedHost.HasLevel6(release))
+                await DeclaredContent.WriteAsync(service.Services, Tenants);
         });
     }
 
@@ -166,7 +187,7 @@ internal static class ServiceContent
 
     /// <summary>With <paramref name="run"/>, the service has the schedule. Its run reports the planned time, and lasts until the stop.</summary>
     private static IHost CreateService(string directory, Dictionary<string, string> members, string? keyFile, TaskCompletionSource<string>? run,
-        bool keepsLevel = false)
+        bool keepsLevel = false, bool hasUsers = false)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Services.AddRaftKv(options =>
@@ -180,6 +201,8 @@ internal static class ServiceContent
             options.LogSegmentBytes = 1 << 20;
             options.RequestTimeout = Patience / 2;
         });
+        if (hasUsers)
+            DeclaredContent.Register(builder.Services);
         if (run is not null)
         {
             builder.Services.AddRaftKvSchedule("leap", Cron, "UTC", (scheduled, _, stop) =>

@@ -56,6 +56,8 @@ internal sealed class StoredContent(RealCluster cluster, IReadOnlyList<string> t
             await WriteLevel4Async();
         if (ReleasedHost.HasLevel5(release))
             await WriteScriptsAsync();
+        if (ReleasedHost.HasLevel6(release))
+            Questions.Add("http GET /v1/tenants/default/queues/paused");
         await WriteLocksAsync();
         await WriteQuotasAsync();
         // Its partitions are divided while the other tenants are written.
@@ -66,6 +68,25 @@ internal sealed class StoredContent(RealCluster cluster, IReadOnlyList<string> t
             throw new TimeoutException("a tenant is still being divided after 60 s");
         Questions.AddRange(["http GET /v1/tenants", "http GET /v1/tenants/gone", "http GET /v1/tenants/default/guards",
             "http GET /v1/tenants/default/locks", "http GET /v1/moves"]);
+    }
+
+    /// <summary>Writes only long values, until the store has two whole pages and so two key files. They compress to almost nothing.</summary>
+    public async Task WritePagesAsync()
+    {
+        const int Values = 70;
+        await Bench.AwaitWritesAsync(_node);
+        using var client = await ConnectAsync("default");
+        for (var i = 0; i < Values; i++)
+        {
+            await RequireAsync(client, "SET", $"long-{i}", $"{i}".PadRight(1 << 20));
+            await RequireAsync(client, "SET", $"short-{i}", $"short-{i}");
+            await RequireAsync(client, "SET", "changed", $"{i}");
+            await RequireAsync(client, i == 40 ? ["DEL", "long-1"] : ["HSET", "hash", $"{i}", $"{i}".PadRight(2_000)]);
+            await RequireAsync(client, "SET", $"far-{i}", "1", "EXAT", Far);
+        }
+
+        Questions.AddRange([$"written default short- {Values}", "default GET changed", "default HKEYS hash", "default EXPIRETIME far-0",
+            "default GET long-0", "default GET long-1", "default GET long-50", $"default GET long-{Values - 1}"]);
     }
 
     /// <inheritdoc/>
