@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Placement;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
@@ -15,7 +16,10 @@ internal static class Settling
         return nodes.All(node => node.IsReady
             && places.All(place => node.Runtime.IsConnected(place.Number))
             && (isLevelChosen || node.Runtime.Views.All(view => !view.HasReplica || view.FeatureLevel == FeatureLevel.Current))
-            && (nodes.Count <= node.Options.ReplicationFactor || IsPlaced(node)));
+            && (nodes.Count <= node.Options.ReplicationFactor || IsPlaced(node))
+            && (nodes.Count != 2 || isLevelChosen || (IsPlaced(node) && node.Runtime.Views.All(HasOneVoter))));
+
+        static bool HasOneVoter(GroupView view) => view.Configuration is { Voters.Count: 1, IsJoint: false };
 
         bool IsPlaced(RaftKvNode node) => node.Runtime.Groups is { ReplicationFactor: not 0 } map
             && map.Groups.All(group => group.Former.Count == 0) && ReferenceEquals(ReplicaPlanner.Next(map, places), map);

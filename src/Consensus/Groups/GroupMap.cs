@@ -53,6 +53,8 @@ public sealed class GroupMap
             if (group.FirstVoters.Count == 0 || group.Replicas.Count == 0 || !AreNodes(group.FirstVoters) || !AreNodes(group.Replicas)
                 || !AreNodes(group.Former))
                 throw new ArgumentException($"the replicas of group {group.Number} must name at least one node, and each node once", nameof(groups));
+            if (group.Learner != 0 && (group is not { Replicas.Count: 1, Former.Count: 0 } || !AreNodes([group.Replicas[0], group.Learner])))
+                throw new ArgumentException($"group {group.Number} can have a learner only beside a single voter that does not move", nameof(groups));
             if (group.Load is < 1 or > DataGroup.MaxLoad)
                 throw new ArgumentException($"the load of group {group.Number} is {group.Load}; it must be 1 to {DataGroup.MaxLoad}", nameof(groups));
         }
@@ -111,7 +113,7 @@ public sealed class GroupMap
     {
         try
         {
-            return CatalogueJson.Read(json, GroupJson.Default.GroupMap, "list of groups");
+            return CatalogueJson.Read(json, GroupJson.Default.GroupMap, "list of groups").Convert(g => g.FromStored());
         }
         catch (ArgumentException e)
         {
@@ -119,7 +121,7 @@ public sealed class GroupMap
         }
     }
 
-    public byte[] Write() => JsonSerializer.SerializeToUtf8Bytes(this, GroupJson.Default.GroupMap);
+    public byte[] Write() => JsonSerializer.SerializeToUtf8Bytes(Convert(g => g.ToStored()), GroupJson.Default.GroupMap);
 
     /// <summary>Returns <see cref="DataGroup.IsLost"/>. Each request asks, so a map without lost groups is not searched.</summary>
     public bool IsLost(uint number) => _hasLostGroups && Find(number) is { IsLost: true };
@@ -146,6 +148,9 @@ public sealed class GroupMap
     /// loads that the nodes lead are nearly equal. That node is in the leaders' zone if the group has a replica there. 0 for an unknown group.
     /// </summary>
     public ulong PreferredLeaderOf(uint number) => _leaders.Value.GetValueOrDefault(number);
+
+    /// <summary>Returns the number of groups whose only voter is a node.</summary>
+    public int CountSoleVotes(ulong node) => Groups.Count(g => g.Replicas is [var only] && only == node);
 
     /// <summary>Returns the next map, with new or changed groups.</summary>
     /// <exception cref="ArgumentException">See the constructor.</exception>
@@ -187,6 +192,9 @@ public sealed class GroupMap
 
     private static bool AreNodes(IReadOnlyList<ulong> numbers) =>
         numbers.All(n => n is > 0 and <= NodeIdentity.MaxNumber) && numbers.Distinct().Count() == numbers.Count;
+
+    private GroupMap Convert(Func<DataGroup, DataGroup> convert) =>
+        new(Version, HighestNumber, ReplicationFactor, [.. Groups.Select(convert)], Zones) { Unknown = Unknown };
 
     /// <summary>
     /// Assigns leaders round-robin, then moves one group after another to a node with a clearly lower load. So a

@@ -83,11 +83,11 @@ public sealed class NodeMemory(MemoryBudget budget)
     internal (ulong Node, MemoryShortage Shortage)? FindRefusing(
         ulong self, DataGroup? group, TenantWeights weights, ReadOnlySpan<byte> command, List<uint> partitions)
     {
-        if (budget.Shortage is { } own && group?.IsOn(self) is true && Refuses(own, weights, command, partitions))
+        if (budget.Shortage is { } own && group?.HasCopyOn(self) is true && Refuses(own, weights, command, partitions))
             return (self, own);
         foreach (var peer in Peers)
         {
-            if (group?.IsOn(peer.Node) is true && Refuses(peer.Shortage, weights, command, partitions))
+            if (group?.HasCopyOn(peer.Node) is true && Refuses(peer.Shortage, weights, command, partitions))
                 return peer;
         }
 

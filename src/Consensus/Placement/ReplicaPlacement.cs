@@ -13,6 +13,9 @@ public readonly record struct PlacementNode(ulong Number, bool IsDraining, bool 
 {
     /// <summary>True if the node is a voter of the meta group.</summary>
     public bool VotesInMeta { get; init; }
+
+    /// <summary>True if the node runs another version, or may return to one. A leader of 0.6 or earlier removes the learner of its group.</summary>
+    public bool IsUpgrading { get; init; }
 }
 
 /// <summary>
@@ -20,7 +23,7 @@ public readonly record struct PlacementNode(ulong Number, bool IsDraining, bool 
 /// the replication factor vote. They are chosen by their zones, and then by the highest hash of group and node (rendezvous hashing: Thaler and
 /// Ravishankar, "Using name-based mappings to increase hit rates", 1998), which distributes votes evenly. Pure.
 /// Invariant: a change never reduces the number of voters below three, or below the replication factor if there are
-/// enough nodes (ReplicaPlacementProperties).
+/// enough nodes. Only two voters become one, after the data groups (ReplicaPlacementProperties).
 /// Invariant: with fewer nodes than the replication factor, the current voters keep voting. The group must not depend
 /// on a second node alone (ReplicaPlacementProperties).
 /// Invariant: a disconnected node does not become a voter, and a voter does not lose its vote by being disconnected
@@ -73,9 +76,13 @@ public static class ReplicaPlacement
             return [.. gone.Select(n => (ConfigurationStep.Remove, n))];
 
         var candidates = nodes.Where(n => !n.IsDraining && (n.IsConnected || voters.Contains(n.Number))).ToList();
-        var count = Math.Max(Math.Min(voters.Count, SmallestFactor), VoterCount(candidates.Count, factor));
+        // Two voters stop at the loss of either. The node that the data groups depend on keeps the vote.
+        var needsOneVoter = voters.Count == 2 && map?.Groups.All(g => g.Replicas.Count != 2 || g.IsLost) is true
+            && nodes.Count(n => n.IsConnected && voters.Contains(n.Number)) == 2;
+        var count = Math.Max(needsOneVoter ? 1 : Math.Min(voters.Count, SmallestFactor), VoterCount(candidates.Count, factor));
         var ranked = candidates
             .OrderByDescending(n => candidates.Count < factor && voters.Contains(n.Number))
+            .ThenByDescending(n => count == 1 ? map?.CountSoleVotes(n.Number) : 0)
             .ThenByDescending(n => RendezvousHash(group, n.Number))
             .Select(n => n.Number)
             .ToList();
@@ -105,17 +112,19 @@ public static class ReplicaPlacement
     /// <param name="leader">Node of the leader.</param>
     /// <param name="isConnected">Returns whether the leader is connected to a node.</param>
     /// <param name="zones">Null for no zones.</param>
+    /// <param name="learner">Node that should keep a replica without a vote (<see cref="ChooseLearner"/>); 0 for none.</param>
     public static IReadOnlyList<(ConfigurationStep Step, ulong Node)> NextChange(Configuration current, IReadOnlyList<ulong> replicas,
-        ulong leader, Func<ulong, bool> isConnected, ZoneLayout? zones = null)
+        ulong leader, Func<ulong, bool> isConnected, ZoneLayout? zones = null, ulong learner = 0)
     {
         if (current.IsJoint || current.Voters.Count == 0)
             return [];
         var voters = current.Voters.Select(ReplicaId.NodeOf).ToList();
         var learners = current.Learners.Select(ReplicaId.NodeOf).ToList();
-        var missing = replicas.Except(voters).Except(learners).Where(isConnected).ToList();
+        IReadOnlyList<ulong> holders = learner == 0 ? replicas : [.. replicas, learner];
+        var missing = holders.Except(voters).Except(learners).Where(isConnected).ToList();
         if (missing.Count > 0)
             return [.. missing.Select(n => (ConfigurationStep.AddLearner, n))];
-        var gone = learners.Except(replicas).ToList();
+        var gone = learners.Except(holders).ToList();
         if (gone.Count > 0)
             return [.. gone.Select(n => (ConfigurationStep.Remove, n))];
         var added = replicas.Except(voters).ToList();
@@ -124,15 +133,48 @@ public static class ReplicaPlacement
             && (zones is null || !zones.SurvivesZoneLoss(replicas) || zones.SurvivesZoneLoss([.. replicas, leader]));
         var removed = voters.Except(replicas).Where(n => n != leader || !shouldLeaderStay).ToList();
         return added.TrueForAll(n => learners.Contains(n) && isConnected(n))
-            ? [.. added.Select(n => (ConfigurationStep.AddVoter, n)), .. removed.Select(n => (ConfigurationStep.Remove, n))]
+            ?
+            [
+                .. added.Select(n => (ConfigurationStep.AddVoter, n)),
+                .. removed.Select(n => (n == learner ? ConfigurationStep.AddLearner : ConfigurationStep.Remove, n)),
+            ]
             : [];
     }
 
-    /// <summary>True if exactly these nodes have a replica, and all of them vote.</summary>
-    /// <param name="current">Current configuration.</param>
-    public static bool IsHeldBy(Configuration current, IReadOnlyList<ulong> nodes)
+    /// <summary>
+    /// Returns the node that keeps a spare copy of a data group; 0 for none. A group that has one voter for lack of nodes keeps it on
+    /// another member that the current change names.
+    /// </summary>
+    /// <param name="factor">The replication factor.</param>
+    public static ulong ChooseLearner(DataGroup group, int factor, Configuration current, IReadOnlyList<PlacementNode> nodes) =>
+        group.Former.Count == 0 || group.Replicas.Count > 1 || factor < SmallestFactor ? group.Learner
+        : nodes.Where(n => group.Former.Contains(n.Number) && n.Number != group.Replicas[0])
+            .OrderByDescending(n => n is { IsConnected: true, IsDraining: false })
+            .ThenByDescending(n => current.MemberOn(n.Number) != 0)
+            .Select(n => n.Number).FirstOrDefault();
+
+    /// <summary>True if the change of a data group can end. The nodes that are then neither voter nor learner delete their copies.</summary>
+    /// <param name="committed">Committed configuration.</param>
+    /// <param name="learner">Result of <see cref="ChooseLearner"/>.</param>
+    /// <param name="isCaughtUp">True if that learner has the data.</param>
+    public static bool IsMoveComplete(DataGroup group, Configuration committed, ulong learner, bool isCaughtUp, IReadOnlyList<PlacementNode> nodes)
     {
-        if (current.IsJoint || current.Learners.Count > 0 || current.Voters.Count != nodes.Count)
+        if (learner == 0 || isCaughtUp)
+            return IsHeldBy(committed, group.Replicas, learner);
+        // A learner that is away or about to leave is awaited only if another member would delete its copy.
+        return nodes.Where(n => group.Former.Contains(n.Number) && n.Number != group.Replicas[0]).ToList()
+                is [{ IsConnected: false } or { IsDraining: true }]
+            && (IsHeldBy(committed, group.Replicas, learner) || IsHeldBy(committed, group.Replicas));
+    }
+
+    /// <summary>True if exactly these nodes vote, and no other node than a given learner has a replica.</summary>
+    /// <param name="current">Current configuration.</param>
+    /// <param name="learner">Node that must be a learner; 0 for none.</param>
+    public static bool IsHeldBy(Configuration current, IReadOnlyList<ulong> nodes, ulong learner = 0)
+    {
+        if (current.IsJoint || current.Voters.Count != nodes.Count)
+            return false;
+        if (learner == 0 ? current.Learners.Count > 0 : current.Learners is not [var only] || ReplicaId.NodeOf(only) != learner)
             return false;
         for (var i = 0; i < nodes.Count; i++)
         {

@@ -6,8 +6,8 @@ namespace RaftKv.Consensus.Placement;
 /// Assigns the replicas of data groups to nodes: as many as the replication factor, spread over the zones, with about the same number of
 /// groups and the same load on each node. The leader of the meta group writes the result to the catalogue, and the
 /// leaders of the groups carry it out. Pure.
-/// Invariant: a group loses replicas only if the replication factor is reduced, not because nodes are missing. Only two replicas,
-/// which are less available than one, become one (ReplicaPlannerProperties).
+/// Invariant: a group loses replicas only if the replication factor is reduced, not because nodes are missing (ReplicaPlannerProperties).
+/// Invariant: while only two nodes can hold a group, one of them votes, and the other one is its learner (TwoNodeProperties).
 /// Invariant: balancing ends. Without repairs, replicas move only to better zones, or if one node has two groups more than another, or
 /// clearly more load (ReplicaPlannerProperties).
 /// Invariant: each group ends in the best zones that the connected nodes allow, and balancing moves it to no worse ones (ZoneProperties).
@@ -38,6 +38,7 @@ public static class ReplicaPlanner
         plan.Spread();
         plan.Balance();
         plan.BalanceLoad();
+        plan.PlaceLearners();
         return plan.Changed.Count == 0 ? map : map.With(plan.Changed);
     }
 
@@ -72,6 +73,7 @@ public static class ReplicaPlanner
         private readonly List<DataGroup> _movable;
         private readonly Dictionary<ulong, int> _groupCounts;
         private readonly int _replicaCount;
+        private readonly bool _canHaveLearners;
         private int _moving;
         private int _movingLoad;
 
@@ -85,6 +87,8 @@ public static class ReplicaPlanner
             _groupCounts = _members.Concat(map.Groups.SelectMany(g => g.Replicas)).Distinct()
                 .ToDictionary(n => n, n => map.Groups.Count(g => g.Replicas.Contains(n)));
             _replicaCount = ReplicaPlacement.VoterCount(nodes.Count(n => !n.IsDraining), map.ReplicationFactor);
+            _canHaveLearners = map.ReplicationFactor >= ReplicaPlacement.SmallestFactor
+                && !nodes.Any(n => n is { IsConnected: true, IsUpgrading: true });
             var running = nodes.Where(n => n.IsConnected).Select(n => n.Number).ToHashSet();
             _movable = [.. map.Groups.Where(g => g.HasMajorityAmong(running.Contains))];
             var moving = map.Groups.Where(g => !g.IsLost && 2 * g.Former.Count(running.Contains) > g.Former.Count).ToList();
@@ -105,7 +109,7 @@ public static class ReplicaPlanner
         private bool AwaitsThirdNode => FewestSpread > 1 && _connected.Count is 1 or 2
             && (_replicaCount == 1 || _movable.Exists(g => g.Replicas.Count == 1));
 
-        public IReadOnlyList<ulong> Choose(uint group) => AwaitsThirdNode ? [Rank(_connected, group).OrderBy(CountSingleReplicas).Last()]
+        public IReadOnlyList<ulong> Choose(uint group) => AwaitsThirdNode ? [Rank(_connected, group).OrderBy(_map.CountSoleVotes).Last()]
             : [.. Zones.Choose(_replicaCount, Rank(_connected, group), Rank(_eligible, group)).Order()];
 
         /// <summary>Lists the groups that can change, each with its voters and the replicas that repairs and spreading give it next.</summary>
@@ -183,6 +187,20 @@ public static class ReplicaPlanner
                 BalanceLoad([.. zone]);
         }
 
+        /// <summary>Gives each group with one voter a spare copy on another node. An old copy stays until a new one is complete.</summary>
+        public void PlaceLearners()
+        {
+            foreach (var group in _movable.Where(g => g.Replicas.Count == 1 && !Changed.Exists(c => c.Number == g.Number)))
+            {
+                var present = group.Former.Append(group.Learner).Except(group.Replicas);
+                var added = _canHaveLearners && !present.Any(_eligible.Contains) && _connected.Contains(group.Replicas[0])
+                    ? Rank(_connected.Except(group.Replicas), group.Number).FirstOrDefault() : 0;
+                var isObsolete = group.Learner != 0 && (FewestSpread == 1 || !_members.Contains(group.Learner));
+                if ((added != 0 || isObsolete) && (group.Former.Count > 0 || CanMove(group)))
+                    Move(group, group.Replicas, added);
+            }
+        }
+
         private static List<ulong> Exchange(DataGroup group, ulong from, ulong to) => [.. group.Replicas.Where(n => n != from), to];
 
         /// <summary>
@@ -225,17 +243,19 @@ public static class ReplicaPlanner
             return exchanges.MinBy(Zones.PenaltyOf) is { } best && Zones.PenaltyOf(best) < penalty ? best : null;
         }
 
-        private int CountSingleReplicas(ulong node) => _map.Groups.Count(g => g.Replicas is [var only] && only == node);
-
         private List<ulong> Repaired(DataGroup group)
         {
             // A lack of nodes does not reduce the number of replicas. A lower replication factor does.
             var replicas = Repaired(group, Math.Max(_replicaCount, Math.Min(group.Replicas.Count, _map.ReplicationFactor)));
-            // Two voters stop at the loss of either. So the group stays on one of its nodes until it can have three. The cluster depends on the
-            // voter of the meta group anyway.
-            if (replicas.Count != 2 || (group.Replicas.Count > 1 && _replicaCount > 1))
+            // The second of two voters becomes a learner, or else keeps its vote.
+            if (replicas.Count > 2 || FewestSpread == 1 || (group.Replicas.Count == 2 && !_canHaveLearners))
                 return replicas;
-            var ranked = replicas.Where(_connected.Contains).OrderByDescending(group.Replicas.Contains).ThenByDescending(_metaVoters.Contains);
+            // Two voters stop at the loss of either. So the group has one until it can have three. The cluster depends on the voter of the
+            // meta group anyway.
+            var ranked = replicas.Append(group.Learner).Where(n => _connected.Contains(n) && (_canHaveLearners || n != group.Learner))
+                .OrderByDescending(n => _metaVoters.Count == 1 && _metaVoters.Contains(n) && group.HasCopyOn(n))
+                .ThenByDescending(group.Replicas.Contains)
+                .ThenByDescending(_map.CountSoleVotes);
             return ranked.Take(1).ToList() is [_] one ? one : replicas;
         }
 
@@ -243,7 +263,9 @@ public static class ReplicaPlanner
         {
             // If replicas are removed, the connected ones stay.
             var kept = Rank(group.Replicas.Where(_eligible.Contains), group.Number).ToList();
-            var chosen = Zones.Choose(count, kept.Where(_connected.Contains), kept, Rank(_connected, group.Number));
+            // A learner has the data already.
+            var others = Rank(_connected, group.Number).OrderByDescending(n => n == group.Learner);
+            var chosen = Zones.Choose(count, kept.Where(_connected.Contains), kept, others);
             // Without a replacement, the replica stays on the lost or draining node.
             var last = group.Replicas.Except(_eligible).OrderByDescending(_members.Contains);
             return [.. chosen.Concat(last).Take(count).Order()];
@@ -263,7 +285,7 @@ public static class ReplicaPlanner
 
         private bool CanMove(DataGroup group) => _moving == 0 || (_moving < MaxMovingGroups && _movingLoad + group.Load <= MaxMovingLoad);
 
-        private void Move(DataGroup group, IReadOnlyList<ulong> replicas)
+        private void Move(DataGroup group, IReadOnlyList<ulong> replicas, ulong learner = 0)
         {
             foreach (var node in group.Replicas.Except(replicas))
                 _groupCounts[node]--;
@@ -271,7 +293,7 @@ public static class ReplicaPlanner
                 _groupCounts[node]++;
             if (group.Former.Count == 0)
                 (_moving, _movingLoad) = (_moving + 1, _movingLoad + group.Load);
-            Changed.Add(group.MoveTo(replicas));
+            Changed.Add(group.MoveTo(replicas, learner));
         }
     }
 }

@@ -256,6 +256,7 @@ public sealed class RaftKvOptions
     /// <summary>Number of nodes that hold each group in a new cluster. Defaults to 3. Allowed: 1, 3 or 5.</summary>
     /// <remarks>
     /// 3 replicas survive the loss of one node, 5 the loss of two. A cluster with fewer nodes has the greatest odd number that fits.
+    /// In a cluster of two, the second node keeps a spare copy without a vote, unless the number is 1.
     /// <see cref="Cluster.GroupCatalogue.SetReplicationFactorAsync"/> changes the number of an existing cluster; this option does not.
     /// </remarks>
     [Setting("Number of nodes that hold each group in a new cluster", Allowed = "1, 3 or 5")]

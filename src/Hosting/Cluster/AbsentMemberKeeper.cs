@@ -103,5 +103,5 @@ internal sealed class AbsentMemberKeeper(MemberDirectory members, AbsenceKeeper 
     }
 
     private IEnumerable<Absence> ListRemovable() => ListAbsences().Where(a => a.Ms > _removalMs && _observed[a.Number] >= MinObserved
-        && !_runtime.Groups.Groups.Any(g => g.IsOn(a.Number)) && !Majorities.Votes(a.Number, _runtime.Meta.Configuration));
+        && !_runtime.Groups.Groups.Any(g => g.HasCopyOn(a.Number)) && !Majorities.Votes(a.Number, _runtime.Meta.Configuration));
 }

@@ -82,7 +82,7 @@ internal sealed partial class MemberRemoval(MemberRecords records, NodeLink link
             (record, map) =>
             {
                 removed = record.Members.FirstOrDefault(m => m.Number == absence.Number && !Runtime.IsConnected(m.Number)
-                    && !map.Groups.Any(g => g.IsOn(m.Number)) && FindWait(m.Number, record, map) is null);
+                    && !map.Groups.Any(g => g.HasCopyOn(m.Number)) && FindWait(m.Number, record, map) is null);
                 return Task.FromResult(
                     removed is null ? record : record.Without(removed with { EmptiedIncarnation = absence.Incarnation, WasAbsent = true }));
             },

@@ -21,6 +21,9 @@ internal sealed class PlacementKeeper(
     /// <summary>Maximum number of voters in the meta group. Other nodes are learners.</summary>
     internal const int MetaVoters = 5;
 
+    /// <summary>Below this feature level, the cluster may return to version 0.5.</summary>
+    private const int LearnerLevel = 6;
+
     /// <summary>Time between two steps, in which a proposal takes effect and new replicas start.</summary>
     private static readonly TimeSpan StepTime = TimeSpan.FromMilliseconds(100);
 
@@ -43,7 +46,7 @@ internal sealed class PlacementKeeper(
 
     // Without contact to the meta group, the node's list of members can be out of date.
     public bool IsDue(KeeperRound round) => _runtime.Meta.IsLeaderReachable && DescribeMembers() is { } nodes
-        && (HasToPlan(nodes) || NextChanges(nodes).Any() || FindCompletedMoves().Any());
+        && (HasToPlan(nodes) || NextChanges(nodes).Any() || FindCompletedMoves(nodes).Any());
 
     public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
@@ -56,8 +59,8 @@ internal sealed class PlacementKeeper(
             hasChanged = false;
             foreach (var (group, steps) in NextChanges(nodes).ToList())
                 hasChanged |= await ChangeAsync(group, steps).ConfigureAwait(false);
-            foreach (var group in FindCompletedMoves().ToList())
-                await catalogue.ChangeAsync(map => WithCompletedMove(map, group), cancellationToken).ConfigureAwait(false);
+            foreach (var (group, learner) in FindCompletedMoves(nodes).ToList())
+                await catalogue.ChangeAsync(map => WithCompletedMove(map, group, learner), cancellationToken).ConfigureAwait(false);
             if (hasChanged)
                 await ClientClock.Of(node.Runtime).DelayAsync(StepTime, cancellationToken).ConfigureAwait(false);
         }
@@ -105,17 +108,22 @@ internal sealed class PlacementKeeper(
             // This check runs every second for every group, and rarely finds a change. It allocates nothing.
             var steps = view.Group == NodeConfiguration.MetaGroup
                 ? NextChangeOfMeta(view.Configuration, nodes)
-                : NextChange(view);
+                : NextChange(view, nodes);
             if (steps.Count > 0)
                 yield return (view.Group, steps);
         }
     }
 
     /// <summary>Returns the next configuration changes of a data group that this node leads; empty if there is none.</summary>
-    private IReadOnlyList<(ConfigurationStep Step, ulong Node)> NextChange(GroupView view) =>
-        _runtime.Groups.Find(view.Group) is { } group && !ReplicaPlacement.IsHeldBy(view.Configuration, group.Replicas)
-            ? ReplicaPlacement.NextChange(view.Configuration, group.Replicas, _self, _runtime.IsConnected, _runtime.Groups.Layout)
-            : [];
+    private IReadOnlyList<(ConfigurationStep Step, ulong Node)> NextChange(GroupView view, IReadOnlyList<PlacementNode> nodes)
+    {
+        var (map, current) = (_runtime.Groups, view.Configuration);
+        if (map.Find(view.Group) is not { } group)
+            return [];
+        var learner = ReplicaPlacement.ChooseLearner(group, map.ReplicationFactor, current, nodes);
+        return ReplicaPlacement.IsHeldBy(current, group.Replicas, learner) ? []
+            : ReplicaPlacement.NextChange(current, group.Replicas, _self, _runtime.IsConnected, map.Layout, learner);
+    }
 
     private IReadOnlyList<(ConfigurationStep Step, ulong Node)> NextChangeOfMeta(Configuration current, IReadOnlyList<PlacementNode> nodes)
     {
@@ -132,33 +140,26 @@ internal sealed class PlacementKeeper(
     }
 
     /// <summary>
-    /// Returns the groups that this node leads and whose planned replicas are complete. Their former holders can drop
-    /// them.
+    /// Returns the moving groups that this node leads and whose new configuration is committed, each with its learner. Their former holders
+    /// can drop them.
     /// </summary>
-    private IEnumerable<DataGroup> FindCompletedMoves()
+    private IEnumerable<(DataGroup Group, ulong Learner)> FindCompletedMoves(IReadOnlyList<PlacementNode> nodes)
     {
+        var map = _runtime.Groups;
         foreach (var view in _runtime.Views)
         {
-            if (view.Leader == _self && view.HasReplica && FindCompletedMove(view) is { } group)
-                yield return group;
+            if (view.Leader != _self || view.CommittedConfiguration is not { } held || map.Find(view.Group) is not { Former.Count: > 0 } group)
+                continue;
+            var learner = ReplicaPlacement.ChooseLearner(group, map.ReplicationFactor, held, nodes);
+            if (ReplicaPlacement.IsMoveComplete(group, held, learner, view.CaughtUpLearners.Contains(learner), nodes))
+                yield return (group, learner);
         }
     }
 
-    /// <summary>
-    /// Returns the data group if this node leads it, its replicas were moving, and the new configuration is committed;
-    /// otherwise null.
-    /// </summary>
-    private DataGroup? FindCompletedMove(GroupView view) =>
-        view.CommittedConfiguration is { } held
-            && _runtime.Groups.Find(view.Group) is { Former.Count: > 0 } group
-            && ReplicaPlacement.IsHeldBy(held, group.Replicas)
-            ? group
-            : null;
-
     /// <summary>Returns the map with a completed move, unless the group has another plan by now.</summary>
-    private static GroupMap WithCompletedMove(GroupMap map, DataGroup group) =>
-        map.Find(group.Number) is { Former.Count: > 0 } found && found.Replicas.SequenceEqual(group.Replicas)
-            ? map.With(found with { Former = [] })
+    private static GroupMap WithCompletedMove(GroupMap map, DataGroup group, ulong learner) =>
+        map.Find(group.Number) is { } found && found.Replicas.SequenceEqual(group.Replicas) && found.Former.SequenceEqual(group.Former)
+            ? map.With(found with { Former = [], Learner = learner })
             : map;
 
     /// <summary>
@@ -178,6 +179,7 @@ internal sealed class PlacementKeeper(
             .. members.Members.Select(m => new PlacementNode(m.Number, drained.Contains(m.Number), _runtime.IsConnected(m.Number), IsLost(m.Number))
             {
                 VotesInMeta = Majorities.Votes(m.Number, _runtime.Meta.Configuration),
+                IsUpgrading = _runtime.FeatureLevel < LearnerLevel || _runtime.ProgramOf(m.Number) != _runtime.ProgramOf(_self),
             }),
         ];
     }

@@ -22,7 +22,7 @@ internal static class SkipCheck
         if (!IsAllowedBy(runtime, entry))
             return false;
         var holders = runtime.Members.Members.Where(m => m.Number != self.Number && runtime.IsConnected(m.Number)
-            && (entry.Group == NodeConfiguration.MetaGroup || runtime.Groups.Find(entry.Group)?.IsOn(m.Number) is true));
+            && (entry.Group == NodeConfiguration.MetaGroup || runtime.Groups.Find(entry.Group)?.HasCopyOn(m.Number) is true));
         return !node.CanAskAddresses || !(await Task.WhenAll(holders.Select(RefusesAsync)).ConfigureAwait(false)).Contains(true);
 
         async Task<bool> RefusesAsync(Member member)

@@ -138,7 +138,7 @@ internal sealed class SurvivorRecovery
             throw new RaftKvStartException(
                 $"node {Name} has no data of the meta group, which holds the list of tenants: recover another node; nothing was changed");
         var groups = directory.Groups.Current.Groups;
-        var held = groups.Where(g => g.IsOn(_identity.Number) && ends.ContainsKey(g.Number)).Select(g => ends[g.Number]).ToList();
+        var held = groups.Where(g => g.HasCopyOn(_identity.Number) && ends.ContainsKey(g.Number)).Select(g => ends[g.Number]).ToList();
         RefuseMissingEntries(directory, held.Prepend(meta).Select(end => log.Recovery.Groups[end.Group]));
         return new SurvivorReport(
             [.. directory.Members.Current.Members.Where(m => m.Number != _identity.Number).Select(m => m.Name)],
@@ -262,7 +262,8 @@ internal sealed class SurvivorRecovery
         [
             .. map.Groups.Select(g => g with
             {
-                Replicas = [self], Former = [], Leader = 0, IsLost = false, FirstVoters = held.Contains(g.Number) ? g.FirstVoters : [self],
+                Replicas = [self], Former = [], Learner = 0, Leader = 0, IsLost = false,
+                FirstVoters = held.Contains(g.Number) ? g.FirstVoters : [self],
             }),
         ]);
 

@@ -22,6 +22,8 @@ internal sealed class ReplicasHealthCheck(RaftKvNode node) : IHealthCheck
         string? FindLack(GroupDescription group) =>
             group.IsGivenUp ? "given up"
             : group.Voters.Except(alive).ToList() is [_, ..] away ? $"no connection to the replica on {string.Join(", ", away)}"
+            : map.Find(group.Id)?.Learner > 0 && group.Learners.Except(alive).FirstOrDefault() is { } learner
+                ? $"no connection to the spare copy on {learner}"
             : group.HaltedAt != 0 || group.IsBeingRepaired ? "this node's replica has halted"
             : map.Find(group.Id)?.Replicas.Count is { } planned && group.Voters.Count < planned ? $"{group.Voters.Count} of {planned} replicas vote"
             : null;

@@ -169,7 +169,7 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
     private static IEnumerable<ClusterProblem> FindWeaknesses(ClusterDescription cluster)
     {
         if (cluster.Nodes is [{ Alive: true }, { Alive: true }])
-            yield return new("Start a third node. Two nodes are no safer than one.");
+            yield return new("Start a third node. With two, one failure can stop the cluster.");
         foreach (var node in cluster.Nodes.Where(n => n is { Alive: true, ClockAheadMs: <= -WrongClockMs or >= WrongClockMs }))
             yield return new(Text($"Set the clock of node {node.Name}. It is wrong by {Math.Abs(node.ClockAheadMs!.Value) / 1000} s."));
         // An archive has problems of its own.

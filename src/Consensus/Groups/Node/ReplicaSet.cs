@@ -150,7 +150,7 @@ internal sealed class ReplicaSet(NodeConfiguration configuration, GroupList list
         _logsWithoutReplica[group] = left;
     }
 
-    private bool IsOnThisNode(uint group) => group == NodeConfiguration.MetaGroup || Map.Find(group)?.IsOn(configuration.Self) is true;
+    private bool IsOnThisNode(uint group) => group == NodeConfiguration.MetaGroup || Map.Find(group)?.HasCopyOn(configuration.Self) is true;
 
     private Shard ShardOf(uint group) => shards[NodeConfiguration.ShardOf(group, shards.Count)];
 

@@ -125,7 +125,7 @@ internal sealed class LeaderSearch(Replica replica, ShardContext context)
             return;
         if (!replica.View.IsNew)
         {
-            var isNamed = group.Replicas.Contains(replica.Node);
+            var isNamed = group.Replicas.Contains(replica.Node) || group.Learner == replica.Node;
             // Hints from an earlier search are out of date.
             if (!isNamed || _searchFrom == long.MaxValue)
                 Reset(new LeaderCache());

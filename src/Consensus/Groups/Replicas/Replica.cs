@@ -639,7 +639,7 @@ internal sealed class Replica : IReplicaAccess
         _publishFollowersAt = _context.Now + FollowersInterval;
         if (Core.Role != RaftRole.Leader)
         {
-            (View.Unwilling, View.Lags) = ([], []);
+            (View.Unwilling, View.Lags, View.CaughtUpLearners) = ([], [], []);
             return;
         }
 
@@ -647,6 +647,8 @@ internal sealed class Replica : IReplicaAccess
             .Select(v => (Node: ReplicaId.NodeOf(v), Status: Core.StatusOf(v))).ToList();
         View.Unwilling = [.. followers.Where(f => f.Status.CanLead == false).Select(f => f.Node)];
         View.Lags = [.. followers.Select(f => (f.Node, Math.Max(0, (long)Core.CommitIndex - (long)f.Status.MatchIndex)))];
+        View.CaughtUpLearners = Core.Configuration.Learners.Count == 0 ? []
+            : [.. Core.Configuration.Learners.Where(learner => !_replicaChanges.IsCatchingUp(learner)).Select(ReplicaId.NodeOf)];
     }
 
     private static bool IsSkip(ReadOnlySpan<byte> command) => SkipEntryCommand.TryReadCommand(command, out _);

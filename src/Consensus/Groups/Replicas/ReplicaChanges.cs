@@ -116,6 +116,9 @@ internal sealed class ReplicaChanges(Replica replica, ShardContext context)
             End(OperationStatus.OutcomeUnknown, refusal.Reason);
     }
 
+    /// <summary>True if a replica lacks too many committed entries to become a voter.</summary>
+    public bool IsCatchingUp(ulong id) => Core.StatusOf(id).MatchIndex == 0 || Core.StatusOf(id).MatchIndex + MaxLag < Core.CommitIndex;
+
     private void End(OperationStatus status, string? reason)
     {
         var ended = _underWay!;
@@ -161,8 +164,6 @@ internal sealed class ReplicaChanges(Replica replica, ShardContext context)
             ? $"the leader of group {replica.Group} has added the maximum number of replicas for one term"
             : null;
     }
-
-    private bool IsCatchingUp(ulong id) => Core.StatusOf(id).MatchIndex == 0 || Core.StatusOf(id).MatchIndex + MaxLag < Core.CommitIndex;
 
     private bool EndangersRepair(Configuration next) => next.Voters.All(IsWrong) || (CanRepair(Core.Configuration) && !CanRepair(next));
 

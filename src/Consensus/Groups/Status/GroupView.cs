@@ -133,6 +133,9 @@ public sealed class GroupView(uint group, StateMachine? machine)
     /// </summary>
     internal IReadOnlyList<(ulong Node, long Entries)> Lags { get; set => Volatile.Write(ref field, value); } = [];
 
+    /// <summary>Nodes whose learners hold nearly all committed entries; empty if this node does not lead. A change replaces the object.</summary>
+    internal IReadOnlyList<ulong> CaughtUpLearners { get; set => Volatile.Write(ref field, value); } = [];
+
     /// <summary>True if a leader is reachable and the replica has not halted.</summary>
     internal bool IsHealthy => IsLeaderReachable && Volatile.Read(ref _halt) is null;
 

@@ -28,7 +28,7 @@ public class ReplicaPlannerProperties
         Prop.ForAll(Cases, c =>
         {
             var map = c.Start;
-            for (var steps = 0; ReplicaPlanner.Next(map, c.Nodes) is var next && next != map; map = Arrived(next))
+            for (var steps = 0; ReplicaPlanner.Next(map, c.Nodes) is var next && next != map; map = Arrived(next, c.Nodes))
             {
                 if (++steps > 100 || next.Groups.Count(g => g.Former.Count > 0) > ReplicaPlanner.MaxMovingGroups)
                     return false;
@@ -161,20 +161,21 @@ public class ReplicaPlannerProperties
     {
         var map = GroupMap.CreateFirst(8, 1).WithReplicationFactor(3);
         PlacementNode[] nodes = [.. Nodes(2), new PlacementNode(3, false, false)];
-        Assert.Same(map, ReplicaPlanner.Next(map, nodes));
+        while (ReplicaPlanner.Next(map, nodes) is var next && next != map)
+            map = Arrived(next);
+        Assert.All(map.Groups, g => Assert.Equal((1UL, 2UL), (Assert.Single(g.Replicas), g.Learner)));
         Assert.Equal([1UL], ReplicaPlanner.ChooseNodes(map, nodes));
         while (ReplicaPlanner.Next(map, Nodes(3)) is var next && next != map)
             map = Arrived(next);
         Assert.All(map.Groups, g => Assert.Equal([1UL, 2UL, 3UL], g.Replicas));
     }
 
-    /// <summary>Version 0.5 could leave groups in this state.</summary>
     [Fact]
-    public void Two_voters_without_a_third_node_become_one()
+    public void Two_voters_without_a_third_node_become_a_voter_and_a_learner()
     {
         var map = new GroupMap(1, 2, 3, [DataGroup.New(1, 1, [1, 2]), DataGroup.New(2, 1, [1, 2])]);
         Assert.Same(map, ReplicaPlanner.Next(map, [.. Nodes(1), new PlacementNode(2, false, false)]));
-        Assert.All(ReplicaPlanner.Next(map, Nodes(2)).Groups, g => Assert.Equal([1UL], g.Replicas));
+        Assert.All(Arrived(ReplicaPlanner.Next(map, Nodes(2))).Groups, g => Assert.Equal((1UL, 2UL), (Assert.Single(g.Replicas), g.Learner)));
     }
 
     [Fact]
@@ -201,7 +202,7 @@ public class ReplicaPlannerProperties
     {
         var map = c.Start;
         while (ReplicaPlanner.Next(map, c.Nodes) is var next && next != map)
-            map = Arrived(next);
+            map = Arrived(next, c.Nodes);
         return ReplicaPlanner.FindGroupsBecomingSafer(map, c.Nodes) is [];
     });
 
@@ -251,5 +252,9 @@ public class ReplicaPlannerProperties
 
     private static PlacementNode[] Nodes(int count) => [.. Enumerable.Range(1, count).Select(n => new PlacementNode((ulong)n, false, true))];
 
-    private static GroupMap Arrived(GroupMap map) => map.With([.. map.Groups.Select(g => g with { Former = [] })]);
+    private static GroupMap Arrived(GroupMap map, PlacementNode[]? nodes = null) => map.With(
+    [
+        .. map.Groups.Select(g =>
+            g with { Former = [], Learner = ReplicaPlacement.ChooseLearner(g, map.ReplicationFactor, new(), nodes ?? Nodes(9)) }),
+    ]);
 }

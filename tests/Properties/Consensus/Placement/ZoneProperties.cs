@@ -161,7 +161,8 @@ public class ZoneProperties
                 Assert.InRange(moving.Count, 1, ReplicaPlanner.MaxMovingGroups);
                 foreach (var (group, leader) in moving.SelectMany(g => g.Former, (g, leader) => (g, leader)))
                     Follow(new() { Voters = group.Former }, now => ReplicaPlacement.NextChange(now, group.Replicas, leader, _ => true, Map.Layout));
-                Map = next.With([.. moving.Select(g => g with { Former = [] })]);
+                var factor = Map.ReplicationFactor;
+                Map = next.With([.. moving.Select(g => g with { Former = [], Learner = ReplicaPlacement.ChooseLearner(g, factor, new(), Nodes) })]);
             }
 
             var voters = Nodes.ConvertAll(n => n with { IsDraining = n.IsDraining || n.IsLost });
