@@ -176,8 +176,8 @@ internal static class HttpApi
         return AnswerWithoutNode(context, readiness, "this node was removed from the cluster: use another one", UnavailableCause.Stopping);
     }
 
-    /// <summary>Answers a request to a node whose start waits for a restore. Another server takes over the port, so the connection ends.</summary>
-    public static Task AnswerAsRestoring(HttpContext context, ReadinessDescription readiness)
+    /// <summary>Answers a request to a node whose start waits. Another server takes over the port, so the connection ends.</summary>
+    public static Task AnswerAsStarting(HttpContext context, ReadinessDescription readiness)
     {
         context.Response.Headers.Connection = "close";
         var reason = readiness.Reason ?? "this node opens its ports";

@@ -17,7 +17,7 @@ namespace RaftKv.Consensus.Transport;
 ///     latest starts     their random numbers, the oldest first (8 each)
 ///     peers             by ascending number: number (8), counter (8) and random number (8) of the latest start
 ///                       (with 2^32 added to the number: the start of this node that it has outlived at that peer;
-///                       2^32 alone: the latest start of this node that a member of an earlier cluster has ended)
+///                       2^32 alone: a start of this lone founder that has not ended its wait for claims)
 ///     checksum          4 bytes, CRC-32C of everything before
 /// Invariant: a start is in the file before a peer hears of it. With a full disk the node continues under its latest
 /// start (StartRegistryTests).
@@ -39,7 +39,7 @@ public sealed class StartRegistry : IDisposable
     /// <summary>Added to the number of a peer for its entry of <see cref="TryOutlive"/>. No node has such a number.</summary>
     private const ulong Outlived = 1UL << 32;
 
-    /// <summary>Number of the entry of <see cref="RecordClaimed"/>. No peer has the number 0.</summary>
+    /// <summary>Number of the entry of <see cref="BeginAwaitingClaims"/>. No peer has the number 0.</summary>
     private const ulong Claimed = Outlived;
 
     private readonly IFileSystem _files;
@@ -63,8 +63,8 @@ public sealed class StartRegistry : IDisposable
     /// <summary>Returns true if this process has been part of a cluster with a leader.</summary>
     public Func<bool> HasServed { get; set; } = static () => false;
 
-    /// <summary>True from <see cref="RecordClaimed"/> until <see cref="ClearClaimed"/>, through any starts.</summary>
-    public bool IsClaimed => StartOf(Claimed) != default;
+    /// <summary>True from <see cref="BeginAwaitingClaims"/> until <see cref="EndAwaitingClaims"/>, through any starts.</summary>
+    public bool AwaitsClaims => StartOf(Claimed) != default;
 
     /// <summary>Loads the file, if it exists, and adds a start.</summary>
     /// <param name="number">Random number of the start, not 0.</param>
@@ -100,15 +100,15 @@ public sealed class StartRegistry : IDisposable
         return StartOf(Outlived + peer) == remembered;
     }
 
-    /// <summary>Stores that a member of an earlier cluster ends the current start.</summary>
-    public void RecordClaimed()
+    /// <summary>Stores that this lone founder waits for the claims of an earlier cluster.</summary>
+    public void BeginAwaitingClaims()
     {
         if (Remember(Claimed, Current))
             Save();
     }
 
-    /// <summary>Stores that a start has come through.</summary>
-    public void ClearClaimed()
+    /// <summary>Stores that the wait has ended without a claim.</summary>
+    public void EndAwaitingClaims()
     {
         lock (_gate)
             _isDirty |= _peers.Remove(Claimed);

@@ -9,7 +9,7 @@ namespace RaftKv.Engine.Io;
 /// Invariant: after locking, the path still refers to the locked inode. Otherwise the lock is released and the attempt repeated
 /// (<c>PhysicalFileSystemTests</c>).
 /// </summary>
-public sealed class InodeLock : IDisposable
+public sealed class InodeLock : IHeldLock
 {
     // Errors of FileStream for a locked file: EWOULDBLOCK on Unix, ERROR_SHARING_VIOLATION on Windows.
     private const int WouldBlock = 11;
@@ -19,9 +19,23 @@ public sealed class InodeLock : IDisposable
     private const int MaxAttempts = 10;
 
     private readonly FileStream _file;
+    private readonly string _path;
+    private readonly NativeMethods.Inode? _fileInode, _directoryInode;
     private SafeFileHandle? _directory;
 
-    private InodeLock(SafeFileHandle? directory, FileStream file) => (_directory, _file) = (directory, file);
+    private InodeLock(string path, SafeFileHandle? directory, FileStream file)
+    {
+        (_path, _directory, _file) = (path, directory, file);
+        (_fileInode, _directoryInode) = (NativeMethods.InodeOf(file.SafeFileHandle), directory is null ? null : NativeMethods.InodeOf(directory));
+    }
+
+    /// <inheritdoc/>
+    /// <remarks>The file may be deleted as a stale one, because the directory's lock remains.</remarks>
+    public bool IsAtItsPath => IsFileAtItsPath || (_directoryInode is not null && IsDirectoryAtItsPath && !File.Exists(_path));
+
+    private bool IsFileAtItsPath => NativeMethods.LeadsTo(_path, _fileInode);
+
+    private bool IsDirectoryAtItsPath => NativeMethods.LeadsTo(Path.GetDirectoryName(_path)!, _directoryInode);
 
     /// <summary>
     /// Acquires the lock for a file's path and creates the file if necessary. Returns null if another process or handle holds the lock.
@@ -48,10 +62,8 @@ public sealed class InodeLock : IDisposable
                 lockOfFile = TryLockFile(path);
                 if (lockOfFile is null)
                     return null;
-                if ((lockOfDirectory is null || NativeMethods.IsSameInode(lockOfDirectory, directory))
-                    && NativeMethods.IsSameInode(lockOfFile.SafeFileHandle, path))
+                if (new InodeLock(path, lockOfDirectory, lockOfFile) is { IsDirectoryAtItsPath: true, IsFileAtItsPath: true } held)
                 {
-                    var held = new InodeLock(lockOfDirectory, lockOfFile);
                     (lockOfDirectory, lockOfFile) = (null, null);
                     return held;
                 }

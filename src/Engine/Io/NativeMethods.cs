@@ -157,23 +157,33 @@ internal static partial class NativeMethods
         return isLocked;
     }
 
-    /// <summary>True if the path refers to the inode of the handle. Only Linux can tell; other systems return true.</summary>
-    public static bool IsSameInode(SafeFileHandle handle, string path)
+    /// <summary>Returns the device and inode of an open file; null if the system cannot tell. Only Linux can.</summary>
+    public static Inode? InodeOf(SafeFileHandle handle)
     {
         if (!OperatingSystem.IsLinux())
-            return true;
-        Span<byte> open = stackalloc byte[StatxSize], named = stackalloc byte[StatxSize];
+            return null;
+        Span<byte> status = stackalloc byte[StatxSize];
         try
         {
-            if (statx((int)handle.DangerousGetHandle(), "", EmptyPath, InodeMask, ref open[0]) != 0)
-                return true;
-            return statx(CurrentDirectory, path, 0, InodeMask, ref named[0]) == 0 && HaveSameInode(open, named);
+            return statx((int)handle.DangerousGetHandle(), "", EmptyPath, InodeMask, ref status[0]) == 0 ? ReadInode(status) : null;
         }
         catch (EntryPointNotFoundException)
         {
             // Old C libraries do not have this function.
-            return true;
+            return null;
         }
+    }
+
+    /// <summary>False if a path leads to no file, or to another one than <see cref="InodeOf"/> has returned. Other errors prove nothing.</summary>
+    public static bool LeadsTo(string path, Inode? inode)
+    {
+        const int NoSuchFile = 2, NoDirectory = 20;
+        if (inode is null)
+            return true;
+        Span<byte> status = stackalloc byte[StatxSize];
+        return statx(CurrentDirectory, path, 0, InodeMask, ref status[0]) == 0
+            ? ReadInode(status) == inode
+            : Marshal.GetLastPInvokeError() is not (NoSuchFile or NoDirectory);
     }
 
     /// <summary>Returns the owner of a file or directory. Null if it does not exist, or if the C library is too old.</summary>
@@ -202,7 +212,7 @@ internal static partial class NativeMethods
         using var directory = new SafeFileHandle(descriptor, ownsHandle: true);
         Span<byte> status = stackalloc byte[StatxSize], named = stackalloc byte[StatxSize];
         return statx((int)file.DangerousGetHandle(), "", EmptyPath, InodeMask, ref status[0]) == 0
-            && statx(descriptor, Path.GetFileName(path), NoFollow, InodeMask, ref named[0]) == 0 && HaveSameInode(status, named)
+            && statx(descriptor, Path.GetFileName(path), NoFollow, InodeMask, ref named[0]) == 0 && ReadInode(status) == ReadInode(named)
             && statx(descriptor, "", EmptyPath, OwnerMask, ref status[0]) == 0
             ? ReadOwner(status) : null;
     }
@@ -228,8 +238,8 @@ internal static partial class NativeMethods
     }
 
 #pragma warning disable IDE1006, SYSLIB1054 // Names of the C library.
-    private static bool HaveSameInode(ReadOnlySpan<byte> status, ReadOnlySpan<byte> other) =>
-        status.Slice(InodeAt, 8).SequenceEqual(other.Slice(InodeAt, 8)) && status.Slice(DeviceAt, 8).SequenceEqual(other.Slice(DeviceAt, 8));
+    private static Inode ReadInode(ReadOnlySpan<byte> status) =>
+        new(BinaryPrimitives.ReadUInt64LittleEndian(status[DeviceAt..]), BinaryPrimitives.ReadUInt64LittleEndian(status[InodeAt..]));
 
     private static FileOwner ReadOwner(ReadOnlySpan<byte> status) =>
         new(BinaryPrimitives.ReadUInt32LittleEndian(status[UserAt..]), BinaryPrimitives.ReadUInt32LittleEndian(status[GroupAt..]));
@@ -257,4 +267,7 @@ internal static partial class NativeMethods
     [LibraryImport("libc", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int statx(int directory, string path, int flags, uint mask, ref byte result);
 #pragma warning restore IDE1006, SYSLIB1054
+
+    /// <summary>Identifies a file on this machine for as long as the file is open.</summary>
+    public readonly record struct Inode(ulong Device, ulong Number);
 }

@@ -54,6 +54,12 @@ public sealed record WalOptions
     /// <summary>Returns monotonic nanoseconds. Only the time of the empty frame depends on it.</summary>
     public Func<long> Clock { get; init; } = static () => 0;
 
+    /// <summary>
+    /// Returns the reason why the next start would not find the log's files; null if it would. Called after each sync of a frame, before the
+    /// frame counts as durable.
+    /// </summary>
+    public Func<string?> FindDisplacement { get; init; } = static () => null;
+
     /// <summary>Returns the size of a segment.</summary>
     internal long SizeOf(ulong number)
     {

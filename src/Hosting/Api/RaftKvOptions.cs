@@ -295,6 +295,19 @@ public sealed class RaftKvOptions
     public TimeSpan ReplaceLostNodesAfter { get; set => field = InRange(value); } = TimeSpan.FromMinutes(10);
 
     /// <summary>
+    /// Time for which a node with an empty data directory and without <see cref="Join"/> waits before it takes the place of the member with its
+    /// name. Defaults to 5 min. Allowed: 0 to 365 days.
+    /// </summary>
+    /// <remarks>
+    /// A disk that is mounted late looks like a lost one, and the cluster refuses a replaced directory for good. If the data appears during the
+    /// wait, the node goes on with it. Only time in which the cluster has a leader counts.
+    /// </remarks>
+    [Setting(
+        "Time for which an empty node without an address to join waits before it replaces the member with its name",
+        Minimum = 0, Maximum = 365L * 24 * 3600 * 1000, Unit = SettingUnit.Milliseconds)]
+    public TimeSpan ReplaceEmptyNodesAfter { get; set => field = InRange(value); } = TimeSpan.FromMinutes(5);
+
+    /// <summary>
     /// Number of threads that own groups. If it changes, the next start copies groups between them. Defaults to one per two
     /// cores at the first start, then unchanged. Allowed: 0 to 64.
     /// </summary>

@@ -29,6 +29,10 @@ public sealed record NodeDescription([property: JsonPropertyName("id")] string N
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string? Problem { get; init; }
 
+    /// <summary>Number of earlier members with its name. Each time, a node with an empty data directory has taken over the name.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public int Replacements { get; init; }
+
     /// <summary>True if <see cref="Problem"/> is a shortage of memory, with which the node still votes and leads.</summary>
     internal bool LacksOnlyMemory { get; init; }
 }

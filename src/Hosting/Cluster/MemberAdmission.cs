@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
 using System.Text.Json;
@@ -9,14 +10,27 @@ using RaftKv.Hosting.Settings;
 
 namespace RaftKv.Hosting.Cluster;
 
-/// <summary>A member's side of <see cref="ClusterJoin"/>. Thread-safe.</summary>
+/// <summary>A member's side of <see cref="JoinRequests"/>. Thread-safe.</summary>
 /// <remarks>
 /// Invariant: a new node replaces a member only if each of its groups has a majority without it: <c>ReplacementTests</c>.
 /// Invariant: a node without a master key joins an encrypted cluster only if its operator allows that: <c>PlainNodeTests</c>.
 /// </remarks>
 internal sealed class MemberAdmission(MemberRecords records, MemberRemoval removal, NodeLink link, RaftKvOptions options)
 {
+    /// <summary>Nanoseconds after its last round at which an empty node no longer shows in the status.</summary>
+    private const long MaxSilence = 15_000_000_000;
+
+    // The latest round of an empty node with the name of a member, by the member's number.
+    private readonly ConcurrentDictionary<ulong, (string Address, long Time)> _applicants = [];
+
     private OpenNode Node => link.Node;
+
+    /// <summary>Describes the empty node that waits for the place of a disconnected member; null if none has asked this node lately.</summary>
+    public string? DescribeApplicant(ulong member) =>
+        !Node.Runtime.IsConnected(member) && _applicants.TryGetValue(member, out var last) && Node.Runtime.Now - last.Time <= MaxSilence
+            ? $"a node with an empty data directory at {last.Address} waits to take this member's place; unless the member's data is lost, check "
+                + "the path and the mounts there"
+            : null;
 
     /// <summary>Answers a node that joins or searches its cluster, or a member that asks for the current members.</summary>
     /// <param name="request">A <see cref="JoinRequest"/>.</param>
@@ -32,6 +46,13 @@ internal sealed class MemberAdmission(MemberRecords records, MemberRemoval remov
             var identity = Node.Own.Current;
             if (ask.Candidate is { } candidate)
                 return ClusterMessages.Serialize(AnswerSearch(identity, candidate, ask.Incarnation));
+            if (ask.Claims is not null)
+            {
+                if (IsAllowed(ask.Name))
+                    LoneFounderKeeper.OnClaim(Node, ask);
+                return [];
+            }
+
             if (ask.MemberOf != 0)
                 return ClusterMessages.Serialize(await AnswerMemberAsync(ask, IsAllowed(ask.Name), cancellationToken).ConfigureAwait(false));
             Check(ask, identity);
@@ -116,6 +137,8 @@ internal sealed class MemberAdmission(MemberRecords records, MemberRemoval remov
         // Every member checks this, because the one that is asked to admit the node may just have lost its connection.
         var isNameTaken = member is not null && !isFounder && !runtime.Failure.IsCompleted
             && runtime.IsConnected(member.Number) && !IsSameAddress(member.Address, candidate.Address);
+        if (member is not null && !isFounder && identity.IsFinal && HostPort.TryParse(candidate.Address, AddressUse.Advertise, out var place, out _))
+            _applicants[member.Number] = (place.ToString(), runtime.Now);
         return Describe(MembersRecord.Of(members)) with
         {
             Refusal = isNameTaken ? NameTaken(candidate.Name) : null,
@@ -123,9 +146,14 @@ internal sealed class MemberAdmission(MemberRecords records, MemberRemoval remov
             IsFounder = isFounder,
             IsFounded = identity.IsFinal,
             HasRestoreFrom = options.RestoreFrom is not null,
+            HasNoVote = member is not null && HasNoVote(member.Number),
             HasNoLeader = !runtime.Meta.IsLeaderReachable || runtime.Failure.IsCompleted,
         };
     }
+
+    /// <summary>False also while this node does not know the voters of the meta group.</summary>
+    private bool HasNoVote(ulong member) => Node.Runtime.Meta.Configuration is { Voters.Count: > 0 } meta && !Majorities.Votes(member, meta)
+        && !Node.Runtime.Groups.Groups.Any(group => group.Replicas.Contains(member) || group.Former.Contains(member));
 
     private static string NameTaken(string name) => $"the cluster has a running node {name}: choose another name";
 

@@ -163,7 +163,7 @@ internal sealed partial class MemberRemoval(MemberRecords records, NodeLink link
         if (!link.Node.CanAskAddresses || !Runtime.IsConnected(number) || Runtime.Members.Find(number) is not { } member)
             return 0;
         var request = new JoinRequest("", "", MemberOf: link.Node.Own.Current.Cluster, Removes: number);
-        var answer = await ClusterJoin.TrySendRequestAsync(member.Address, request, options.ElectionTimeout, link.Node.Security, cancellationToken)
+        var answer = await JoinRequests.TrySendAsync(member.Address, request, options.ElectionTimeout, link.Node.Security, cancellationToken)
             .ConfigureAwait(false);
         return answer?.DrainMs ?? 0;
     }

@@ -24,12 +24,16 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
     /// <summary>Members whose addresses come from the options of this start.</summary>
     private readonly List<Member> _configuredMembers = [.. node.Runtime.Members.Members.Where(m => options.Members.Any(o => o.Name == m.Name))];
     private volatile IReadOnlySet<ulong>? _drained;
+    private volatile Member? _absentFounder;
     private long _askAt = node.Runtime.Now + LostAfter;
     private volatile bool _hasSeenLeader;
     private volatile bool _awaitsStop;
 
     /// <summary>Numbers of the members that should hold no replica; null until the members were read. Thread-safe.</summary>
     public IReadOnlySet<ulong>? Drained => _drained;
+
+    /// <summary>The only founder, if the cluster has removed it for its absence and has no node of its name; otherwise null. Thread-safe.</summary>
+    public Member? AbsentFounder => _absentFounder;
 
     /// <inheritdoc cref="NodeLifecycle.AwaitsStop"/>
     public bool AwaitsStop => _awaitsStop;
@@ -43,7 +47,7 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
     /// </summary>
     public async Task LeaveIfRemovedAsync()
     {
-        if (RemovalMark.IsSet(node.Directory))
+        if (DirectoryMark.Removed.IsSet(node.Directory))
             _runtime.Shutdown.Leave(Advice.Rejoin);
         else if (node.CanAskAddresses && !node.Directory.IsNew && _runtime.Groups.Groups.Any(CanMinorityServe))
             // After a timeout or an error the node starts, and asks again while the meta group has no leader.
@@ -67,6 +71,8 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
         var record = await directory.Records.ReadLocalAsync(cancellationToken).ConfigureAwait(false);
         await ApplyMembersAsync(record).ConfigureAwait(false);
         _drained = record?.Members.Where(m => m.Drains).Select(m => m.Number).ToHashSet() ?? new HashSet<ulong>();
+        var namesakes = record?.Members.Concat(record.Left).Where(m => m.Name == node.Own.Current.Founders);
+        _absentFounder = namesakes?.MaxBy(m => m.Number) is { WasAbsent: true } absent ? absent.ToMember() : null;
         // Nodes that find each other have no list of addresses, so the catalogue must have the present ones.
         if (options.SearchesCluster && _runtime.Meta.IsLeaderReachable && _runtime.Members.Find(_self) is { } self
             && record?.Version == _runtime.Members.Version && record.Members.Any(m => m.Number == _self && m.Address != self.Address))
@@ -97,7 +103,7 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
 
         async Task AskAsync(string address)
         {
-            var answer = await ClusterJoin.TrySendRequestAsync(address, request, options.ElectionTimeout, node.Security, token).ConfigureAwait(false);
+            var answer = await JoinRequests.TrySendAsync(address, request, options.ElectionTimeout, node.Security, token).ConfigureAwait(false);
             // Only a removal needs the proof that the two nodes know each other.
             if (IsRemovedBy(answer?.Members) && await AskMemberAsync(address, request, token).ConfigureAwait(false) is { } proven
                 && IsRemovedBy(proven.Members))
@@ -172,7 +178,7 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
         return null;
 
         Task<JoinAnswer?> SendAsync(JoinRequest ask) =>
-            ClusterJoin.TrySendRequestAsync(address, ask, options.ElectionTimeout, node.Security, cancellationToken);
+            JoinRequests.TrySendAsync(address, ask, options.ElectionTimeout, node.Security, cancellationToken);
     }
 
     private async Task ApplyMembersAsync(MembersRecord? record)
@@ -208,7 +214,7 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
             try
             {
                 // Written first, because the process can exit as soon as the node has failed.
-                RemovalMark.Set(node.Directory);
+                DirectoryMark.Removed.Set(node.Directory);
             }
             finally
             {

@@ -40,7 +40,7 @@ internal static class PeerWork
             {
                 for (var attempt = 0; attempt < Attempts; attempt++)
                 {
-                    var sending = ClusterJoin.SendRequestAsync(address, request, electionTimeout, node.Security, cancellationToken);
+                    var sending = JoinRequests.SendAsync(address, request, electionTimeout, node.Security, cancellationToken);
                     if (await sending.ConfigureAwait(false) is { } answer)
                         return answer.IsFinishingJobs ? InstanceWork.Finishing : answer.Work;
                     await ClientClock.Of(runtime).DelayAsync(ClientClock.Jitter(PollInterval), cancellationToken).ConfigureAwait(false);

@@ -28,7 +28,7 @@ internal static class SkipCheck
         async Task<bool> RefusesAsync(Member member)
         {
             var request = new JoinRequest("", "", MemberOf: self.Cluster, Skip: entry);
-            var answer = await ClusterJoin.TrySendRequestAsync(member.Address, request, electionTimeout, node.Security, cancellationToken)
+            var answer = await JoinRequests.TrySendAsync(member.Address, request, electionTimeout, node.Security, cancellationToken)
                 .ConfigureAwait(false);
             return answer?.RefusesSkip ?? throw new UnavailableException(UnavailableCause.Other,
                 $"Node {member.Name} does not answer at {member.Address} whether it has halted at entry {entry.Index}. Nothing was changed.");

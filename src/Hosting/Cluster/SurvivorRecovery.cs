@@ -105,7 +105,7 @@ internal sealed class SurvivorRecovery
                 + "restore a backup, or keep a copy of the directory and add --accept-loss");
         var options = WithDirectory(directory =>
         {
-            RecoveryMark.Set(_files, _directory);
+            RecoveryMark.Set(directory.Files, _directory);
             directory.ChangeCluster(NodeStarter.RandomNumber());
             return CreateOptions();
         });
@@ -179,8 +179,8 @@ internal sealed class SurvivorRecovery
         try
         {
             var node = await NodeStarter.StartAsync(
-                options, _disk is PhysicalFileSystem ? _files : _disk, ProcessMemory.For(options), NullLoggerFactory.Instance, isAlone: true,
-                canMove: false, instruments: null, discovery: null, readmission: null, cancellationToken).ConfigureAwait(false);
+                options, _disk is PhysicalFileSystem ? _files : _disk, ProcessMemory.For(options), NullLoggerFactory.Instance, port: null,
+                StartChoice.Resume, instruments: null, cancellationToken).ConfigureAwait(false);
             CatalogueChange catalogue;
             try
             {
@@ -233,10 +233,11 @@ internal sealed class SurvivorRecovery
         var request = new DataDirectoryRequest
         {
             Name = Name, Members = MemberList.Peek(_files, _directory), Cluster = _identity.Cluster,
-            Stores = 1, FreshIncarnation = 1, MasterKey = _keys.ReadMasterKey(),
+            CanCreate = false, Stores = 1, FreshIncarnation = 1, MasterKey = _keys.ReadMasterKey(),
             UnixMilliseconds = static () => MonotonicClock.Current.UnixMilliseconds,
         };
-        using var directory = DataDirectory.Open(_files, NodeStarter.LocksOf(_disk), _directory, request);
+        var bound = new BoundFileSystem(_files, NodeStarter.LocksOf(_disk));
+        using var directory = DataDirectory.Open(bound, bound, _directory, request);
         return work(directory);
     });
 

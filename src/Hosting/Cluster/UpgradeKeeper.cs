@@ -61,7 +61,7 @@ internal sealed class UpgradeKeeper(ClusterUpgrade upgrade, OpenNode node, ILogg
         catch (IOException e) when (e is not DiskFullException)
         {
             // It is not known which level the next start will find.
-            _runtime.Fail(node.Directory.IsInPlace ? e.Message : node.Directory.RemovedReason);
+            _runtime.Fail(e.Message);
             throw;
         }
     }

@@ -16,6 +16,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     private readonly TaskCompletionSource<string> _failure = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _firstReady = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _searching = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _waiting = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _restoring = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _stopping = new();
     private readonly Lock _gate = new();
@@ -23,7 +24,6 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     private readonly Lazy<Task> _stopped;
     private Task? _opening;
     private volatile InstanceWork _stopStep;
-    private volatile bool _hasYielded;
     private Action? _flushLog;
     private volatile string _notStarted = "this node has not started yet";
 
@@ -75,10 +75,13 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     /// <summary>
     /// True if the node has failed because its cluster goes on without it: it was removed, or has lost its data. Its start then returns as usual.
     /// </summary>
-    public bool IsDisplaced => _hasYielded || _running is { Runtime.Shutdown.IsRemoved: true };
+    public bool IsDisplaced => _running is { IsDisplaced: true };
 
-    /// <summary>Completes when the start begins to wait for other nodes, which can take any time; never if it does not.</summary>
+    /// <summary>Like <see cref="Waiting"/>, but only if an application may start meanwhile: not before an initial restore.</summary>
     public Task Searching => _searching.Task;
+
+    /// <summary>Completes when the start begins to wait for other nodes or for the initial restore; never if it does not.</summary>
+    public Task Waiting => _waiting.Task;
 
     /// <summary>Completes when the start begins to wait for the initial restore; never if it does not.</summary>
     public Task Restoring => _restoring.Task;
@@ -215,17 +218,10 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         Parts.DefaultClient.Context.Logger = logger;
         var choosesAddress = Options.Members.Count == 0;
         if (choosesAddress)
-            Options.Members = [new RaftKvMember(Name, NodeStarter.LastAddress(Parts.Files, Options.DataDirectory, Name))];
+            Options.Members = [new RaftKvMember(Name, PeerPort.LastAddress(Parts.Files, Options.DataDirectory, Name))];
         NodeLog.Starting(logger, Options);
         var began = Parts.Clock.GetTimestamp();
-        var discovery = Starter is null && Options.SearchesCluster ? new NodeDiscovery(Options, Parts.Clock, loggers, OnSearch) : null;
-        var readmission = new Readmission(Options, Parts.Clock, loggers, OnSearch);
-        Task<OpenNode> Start() => Starter?.Invoke(loggers) ?? NodeStarter.StartAsync(
-            Options, Parts.Files, Parts.Memory, loggers, isAlone: false, canMove: choosesAddress, Parts.Metrics.Instruments, discovery,
-            readmission, cancellationToken);
-        var open = await (discovery?.StartAsync(Start, cancellationToken) ?? Start()).ConfigureAwait(false);
-        if (open is { CanAskAddresses: true, Own.Current.IsFinal: false })
-            _ = readmission.WatchFounderAsync(open, _stopping.Token);
+        var open = await (Starter?.Invoke(loggers) ?? EnterClusterAsync(loggers, choosesAddress, cancellationToken)).ConfigureAwait(false);
         NodeLog.Started(logger, Name, (long)Parts.Clock.GetElapsedTime(began).TotalMilliseconds, open.Recovered);
         if (choosesAddress && open.Directory.Members.Current.Members is [var single])
             NodeLog.SingleNode(logger, Name, open.Directory.FullPath, single.Address);
@@ -237,12 +233,20 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
         return open;
     }
 
+    private Task<OpenNode> EnterClusterAsync(ILoggerFactory loggers, bool canMove, CancellationToken cancellationToken) =>
+        new ClusterEntry(Options, Parts.Files, Parts.Clock, loggers, OnSearch) { CanMove = canMove }.StartAsync(
+            (port, choice) =>
+                NodeStarter.StartAsync(Options, Parts.Files, Parts.Memory, loggers, port, choice, Parts.Metrics.Instruments, cancellationToken),
+            cancellationToken,
+            _stopping.Token);
+
     private async Task StartKeepersAsync(RunningNode running, CancellationToken cancellationToken)
     {
         running.AnswerPeers();
         try
         {
-            _hasYielded = Starter is null && await running.YieldToEarlierClusterAsync(cancellationToken).ConfigureAwait(false);
+            if (Starter is null)
+                await running.AwaitClaimsAsync(cancellationToken).ConfigureAwait(false);
         }
         catch
         {
@@ -309,11 +313,13 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     {
         _notRestored = state;
         _restoring.TrySetResult();
+        _waiting.TrySetResult();
     }
 
     private void OnSearch(string state)
     {
         _notStarted = $"this node looks for its cluster: {state}";
+        _waiting.TrySetResult();
         // The application must not start before the restore.
         if (Options.RestoreFrom is null)
             _searching.TrySetResult();

@@ -41,7 +41,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     private readonly CancellationToken _stopping;
     private readonly RoundTimer _timer;
     private readonly MembershipKeeper _membership;
-    private readonly EmptyFounderKeeper _founder;
+    private readonly LoneFounderKeeper _founder;
     private readonly AbsenceKeeper _absences;
     private readonly RefusedTenants _refusedTenants;
     private readonly LoadReports _loadReports;
@@ -79,7 +79,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _timer = new RoundTimer(node.Clock, RunKeepers);
         _membership = new MembershipKeeper(node.Members, open, node.Options, _logger);
         Runtime.Refusals.HasServed = _membership.HasServed;
-        _founder = new EmptyFounderKeeper(open, node.Catalogue, node.Options);
+        _founder = new LoneFounderKeeper(open);
         _absences = new AbsenceKeeper(Runtime);
         _refusedTenants = new RefusedTenants(node.Catalogue, Runtime);
         (_loadReports, _balancing) = (new LoadReports(Runtime, node.Options), new BalanceStatus(node.Catalogue));
@@ -136,6 +136,9 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     /// <inheritdoc cref="NodeLifecycle.AwaitsStop"/>
     public bool AwaitsStop => _membership.AwaitsStop;
 
+    /// <inheritdoc cref="NodeLifecycle.IsDisplaced"/>
+    public bool IsDisplaced => _founder.HasYielded || Runtime.Shutdown.IsRemoved;
+
     /// <summary>Completes when no <see cref="SingleNodeStart"/> delays the rounds of the keepers. It never fails.</summary>
     /// <value>True if the node became ready before the first round.</value>
     public Task<bool> RoundsScheduled { get; private set; } = Task.FromResult(false);
@@ -146,9 +149,8 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     /// <summary>Answers nodes that ask to join.</summary>
     public void AnswerPeers() => Runtime.Owner = this;
 
-    /// <inheritdoc cref="EmptyFounderKeeper.YieldToEarlierClusterAsync"/>
-    public Task<bool> YieldToEarlierClusterAsync(CancellationToken cancellationToken) =>
-        _founder.YieldToEarlierClusterAsync(_node.Clock, cancellationToken);
+    /// <inheritdoc cref="LoneFounderKeeper.AwaitClaimsAsync"/>
+    public Task AwaitClaimsAsync(CancellationToken cancellationToken) => _founder.AwaitClaimsAsync(_node.Clock, cancellationToken);
 
     /// <summary>Starts the keepers, the scrubber and the archive.</summary>
     public void Start()
@@ -209,7 +211,9 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
                         Version = runtime.ProgramOf(m.Number),
                         Zone = runtime.Groups.Layout.ZoneOf(m.Number),
                         DisconnectedAt = runtime.DisconnectedAt(m.Number) is { } time ? DateTimeOffset.FromUnixTimeMilliseconds(time) : null,
-                        Problem = _refusedTenants.ProblemOf(m.Number) ?? (m.Name == _node.Name ? _founder.Problem ?? _archive?.Problem : null),
+                        Problem = _node.Members.Admission.DescribeApplicant(m.Number) ?? _refusedTenants.ProblemOf(m.Number)
+                            ?? (m.Name == _node.Name ? _founder.Problem ?? _archive?.Problem : null),
+                        Replacements = members.FormerMembers.Count(former => former.Name == m.Name),
                         LacksOnlyMemory = runtime.LacksOnlyMemory(m.Number),
                     }),
             ],
@@ -276,7 +280,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             // A slow stop has no time left for this.
             if (saved && _node.Clock.GetElapsedTime(began) < CheckpointTime)
                 await Runtime.ShortenLogAsync(ShortenTime).ConfigureAwait(false);
-            DirectoryKeeper.FailIfRemoved(Open);
+            Open.FailIfDisplaced();
         }
 
         _node.Renewer.Dispose();
@@ -327,6 +331,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             new GroupKeeper(_node.Groups, Open, _node.Routers, _logger),
             _membership,
             _founder,
+            new ClaimKeeper(Open, _membership, options.ElectionTimeout),
             new StartKeeper(_node.Catalogue, Open),
             new SafetyKeeper(_node.Members, _node.Groups, _absences, Open, options.ReplaceLostNodesAfter),
             new ZoneKeeper(_node.Groups, Runtime, Number, options),
@@ -339,7 +344,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             new UpgradeWaitKeeper(Runtime, _logger),
             new FailoverKeeper(Failovers, Runtime),
             new CommandsKeeper(options.Commands, _node.Commands, Open, _node.Catalogue),
-            new DamagedStores(Open, _node.Files, _logger),
+            new DamagedStores(Open, Open.Directory.Files, _logger),
             new DirectoryKeeper(Open),
             new WarmUpKeeper(Runtime, isInMemory || Ambient.Simulator is not null ? null : WarmUp.OfProcess, _firstReady, _node.Clock, _logger),
             _readiness,

@@ -23,6 +23,7 @@ namespace RaftKv.Hosting.Node;
 /// <param name="Skip">The entry that the asking member is about to skip; otherwise null.</param>
 /// <param name="IsStopping">True if the asking member is about to stop.</param>
 /// <param name="Zone">Zone of the joining node; null for none.</param>
+/// <param name="Claims">Name of the member that the asking member expects at the receiver's address, if it only tells that; otherwise null.</param>
 internal sealed record JoinRequest(
     string Name,
     string Address,
@@ -40,7 +41,8 @@ internal sealed record JoinRequest(
     PeerMemory? Remembered = null,
     GroupEntry? Skip = null,
     bool IsStopping = false,
-    string? Zone = null)
+    string? Zone = null,
+    string? Claims = null)
 {
     /// <summary>Returns the request of a <see cref="ClusterSearch"/>. Earlier versions refuse its empty name, and change nothing.</summary>
     public static JoinRequest ForSearch(Candidate self, ulong incarnation) => new("", "", Candidate: self, Incarnation: incarnation);
@@ -55,10 +57,11 @@ internal sealed record Candidate(string Name, string Address, bool CanFound = fa
 /// </summary>
 /// <remarks>
 /// <c>IsFinal</c> is true if the refusal cannot end without an operator. Earlier versions never set it, so they are asked again.
-/// Five fields answer a search. <c>Candidate</c> is the answering node if it has no cluster. <c>IsFounder</c> is true if the
+/// Six fields answer a search. <c>Candidate</c> is the answering node if it has no cluster. <c>IsFounder</c> is true if the
 /// cluster was created with the data directory of the asking node. <c>HasNoLeader</c> is true if the cluster can admit no node now.
 /// <c>IsFounded</c> is false while the answering node waits for other founders; version 0.5 never sets it.
 /// <c>HasRestoreFrom</c> is true if that node has the option of an initial restore.
+/// <c>HasNoVote</c> is true if the member with the name of the asking node votes in no group; versions up to 0.6 never set it.
 /// Six fields answer a member. <c>Sender</c> is the answering node with its present address. <c>DrainMs</c> is the time for which it still
 /// wants to serve its clients before its removal. <c>Remembered</c> is its knowledge of the asking member. <c>RefusesSkip</c> is true if its
 /// replica has not halted at the entry. <c>Work</c> answers a stopping member. Version 0.5 knows only <c>IsFinishingJobs</c>, which
@@ -83,7 +86,8 @@ internal sealed record JoinAnswer(
     bool IsFinishingJobs = false,
     InstanceWork Work = InstanceWork.Idle,
     bool IsFounded = false,
-    bool HasRestoreFrom = false);
+    bool HasRestoreFrom = false,
+    bool HasNoVote = false);
 
 /// <summary>An entry in the log of a group.</summary>
 internal sealed record GroupEntry(uint Group, ulong Index);

@@ -40,8 +40,11 @@ internal sealed record NodeEnvironment
     /// <summary>True if the node runs without its peers, to save what it has.</summary>
     public bool IsAlone { get; init; }
 
-    /// <summary>Joins a running cluster; null, or a result of null, to create a cluster.</summary>
-    public Func<Admission?>? Join { get; init; }
+    /// <summary>Says whether the node resumes, joins or founds. By default, an empty directory founds the cluster of the options.</summary>
+    public StartChoice Choice { get; init; } = StartChoice.FoundAsListed;
+
+    /// <summary>Key of an encrypted directory; null for that of the options.</summary>
+    public MasterKey? MasterKey { get; init; }
 
     /// <summary>Creates the driver that runs the given number of shards.</summary>
     public required Func<int, INodeDriver> MakeDriver { get; init; }

@@ -36,6 +36,13 @@ internal sealed record OpenNode(NodeRuntime Runtime, DataDirectory Directory, Ow
     /// <summary>Describes the recovered data in one sentence.</summary>
     public string Recovered { get; } = Describe(Runtime);
 
+    /// <summary>Lets the node fail if its data directory was removed, or another one is at its path.</summary>
+    public void FailIfDisplaced()
+    {
+        if (!Directory.IsInPlace)
+            Runtime.Fail(Directory.RemovedReason);
+    }
+
     private static string Describe(NodeRuntime runtime)
     {
         var replicas = runtime.Shards.SelectMany(s => s.Context.Replicas).ToList();

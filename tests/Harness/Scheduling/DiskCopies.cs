@@ -50,6 +50,6 @@ internal static class DiskCopies
     {
         private readonly MemoryDisk _locks = disk;
 
-        public IDisposable? TryAcquire(string path) => _locks.TryAcquire(path);
+        public IHeldLock? TryAcquire(string path) => _locks.TryAcquire(path);
     }
 }

@@ -124,7 +124,7 @@ public class RefusalTests
         await Bench.FillAsync(bench.Cluster.Nodes[0], "before", 50);
         await node.Process!.KillAsync();
         Directory.Delete(node.DataDirectory, recursive: true);
-        var wiped = bench.Cluster.Start(node);
+        var wiped = bench.Cluster.Start(node, ["--replace-empty-nodes-after-ms", "2000"]);
         Assert.NotNull(await wiped.Ready.WaitAsync(Patience));
         Assert.True(await RealTime.Until(() => Task.FromResult(wiped.Errors.Any(line => line.Contains("node n3 is ready", StringComparison.Ordinal))),
             Patience));

@@ -3,6 +3,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine.Io;
+using RaftKv.Hosting.Node;
 using RaftKv.Tests.Harness.Fuzz;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
@@ -85,7 +86,7 @@ public class NodeFileFuzzTests
         files.CreateDirectory(Home);
         Put(files, $"{Home}/identity", identity);
         Put(files, $"{Home}/members", MemberFile.Encode(Request("n1").Members));
-        using var directory = DataDirectory.Open(files, new NoLocks(), Home, Request("n1"));
+        using var directory = DataDirectory.Open(files, new MemoryDisk(), Home, Request("n1"));
         // A final identity is used. A provisional one is replaced by that of this start.
         Assert.Equal(directory.IsNew, !directory.Identity.IsFinal);
         return directory.Identity is { IsFinal: true, Name: "n1", Founders: "n1,n2,n3" };
@@ -105,7 +106,7 @@ public class NodeFileFuzzTests
     private static byte[] Identity(string name, bool final)
     {
         var files = new SimulatedFileSystem();
-        using (var directory = DataDirectory.Open(files, new NoLocks(), Home, Request(name)))
+        using (var directory = DataDirectory.Open(files, new MemoryDisk(), Home, Request(name)))
         {
             if (final)
                 directory.MakeFinal(directory.Identity with { IsFinal = true });
@@ -144,10 +145,5 @@ public class NodeFileFuzzTests
     {
         using var file = files.Open(path, OpenMode.CreateNew);
         file.Write(0, content);
-    }
-
-    private sealed class NoLocks : IFileLocks
-    {
-        public IDisposable? TryAcquire(string path) => new MemoryStream();
     }
 }

@@ -1,6 +1,7 @@
 using System.Runtime.Versioning;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
+using RaftKv.Engine.Io;
 using RaftKv.Hosting.Node;
 using Xunit;
 
@@ -77,7 +78,7 @@ public sealed class DataDirectoryTests
             _files[PathOf(name)] = [1];
         AssertRefused("was removed from its cluster, and creates no other one");
         var admitted = Nodes("n1,n2,n3").Without(1).With(new(4, "n1", "n1:7001"));
-        using var opened = Open(Request() with { Join = () => new Admission(77, "", "n1,n2,n3", 8, admitted) });
+        using var opened = Open(Request() with { Place = new Admission(77, "", "n1,n2,n3", 8, admitted) });
         Assert.Equal((true, 2000UL), (opened.IsNew, opened.Identity.Incarnation));
         Assert.Equal(["identity", "members"], _files.List(Home).Order());
         Assert.Equal(["n2", "n3"], DataDirectory.FindLastMembers(_files, opened.FullPath)!.Members.Select(m => m.Name));
@@ -105,7 +106,7 @@ public sealed class DataDirectoryTests
         var steps = _files.Steps;
         Assert.Equal(isFinal ? "n1" : null, DataDirectory.Identify(_files, Home)?.Name);
         Assert.Equal(isFinal, DataDirectory.IsFounded(_files, Home));
-        Assert.Equal(isFinal ? "n1:7001" : "127.0.0.1:0", NodeStarter.LastAddress(_files, Home, "n1"));
+        Assert.Equal(isFinal ? "n1:7001" : "127.0.0.1:0", PeerPort.LastAddress(_files, Home, "n1"));
         Assert.Equal(steps, _files.Steps);
     }
 
@@ -422,10 +423,12 @@ public sealed class DataDirectoryTests
     {
         public HashSet<string> Taken { get; } = [];
 
-        public IDisposable? TryAcquire(string path) => Taken.Add(path) ? new Held(this, path) : null;
+        public IHeldLock? TryAcquire(string path) => Taken.Add(path) ? new Held(this, path) : null;
 
-        private sealed class Held(MemoryLocks locks, string path) : IDisposable
+        private sealed class Held(MemoryLocks locks, string path) : IHeldLock
         {
+            public bool IsAtItsPath => true;
+
             public void Dispose() => locks.Taken.Remove(path);
         }
     }

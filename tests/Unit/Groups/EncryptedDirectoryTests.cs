@@ -3,6 +3,7 @@ using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Wal;
 using RaftKv.Engine.Wal.Log;
+using RaftKv.Hosting.Node;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 
@@ -81,7 +82,7 @@ public sealed class EncryptedDirectoryTests
         return directory.Keys;
     }
 
-    private DataDirectory OpenDirectory(MasterKey? key) => DataDirectory.Open(_files, new FreeLocks(), Home, new DataDirectoryRequest
+    private DataDirectory OpenDirectory(MasterKey? key) => DataDirectory.Open(_files, new MemoryDisk(), Home, new DataDirectoryRequest
     {
         Name = "n1", Cluster = 77, Members = Membership.CreateFirst([("n1", "n1:7001")]), Stores = 1, FreshIncarnation = 1000, MasterKey = key,
     });
@@ -92,9 +93,4 @@ public sealed class EncryptedDirectoryTests
     private List<string> Content() =>
         [.. new[] { Home, Home + "/wal" }.SelectMany(directory => _files.List(directory).Select(name => Path.Combine(directory, name)))
             .Where(path => !_files.DirectoryExists(path)).Select(path => $"{path} {Convert.ToHexString(_files.ReadAll(path))}")];
-
-    private sealed class FreeLocks : IFileLocks
-    {
-        public IDisposable? TryAcquire(string path) => new MemoryStream();
-    }
 }

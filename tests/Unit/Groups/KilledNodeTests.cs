@@ -1,6 +1,7 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Transport;
+using RaftKv.Hosting.Node;
 using RaftKv.Tests.Harness.Io;
 using Xunit;
 
@@ -85,7 +86,7 @@ public sealed class KilledNodeTests
     }
 
     private DataDirectory OpenDirectory(ulong freshIncarnation) => DataDirectory.Open(
-        _files, new NoLocks(), Home,
+        _files, new MemoryDisk(), Home,
             new DataDirectoryRequest
             {
                 Name = "n1", Cluster = 77,
@@ -111,10 +112,5 @@ public sealed class KilledNodeTests
         }
 
         return directory.Identity.Incarnation;
-    }
-
-    private sealed class NoLocks : IFileLocks
-    {
-        public IDisposable? TryAcquire(string path) => new MemoryStream();
     }
 }

@@ -31,7 +31,7 @@ public sealed class ClusterSearchTests
     [Fact]
     public void A_removed_node_proposes_no_founders_and_asks_the_last_members_of_its_cluster()
     {
-        var (search, last) = (new ClusterSearch(Named("a"), Expected), new Membership(5, [new(4, "x", "x:1")]));
+        var (search, last) = (SearchOf(Named("a")), new Membership(5, [new(4, "x", "x:1")]));
         search.Remember(new NodeIdentity(7, 1, "a", 9) { Founders = "a,b,c", IsFinal = false }, last);
         Assert.Equal(["a:1", "x:1"], search.AddressesToAsk(["a:1"]));
         Assert.Null(Round(search, "a", "b", "c").Founding);
@@ -45,17 +45,17 @@ public sealed class ClusterSearchTests
     [Fact]
     public void A_node_that_has_seen_a_cluster_creates_none_until_all_its_members_answer_without_data()
     {
-        var search = new ClusterSearch(Named("c"), Expected);
+        var search = SearchOf(Named("c"));
         var members = MembersRecord.Of(Membership.CreateFirst([("a", "a:1"), ("b", "b:1")]));
         Assert.Single(search.Decide(["a:1"], [new("a:1", new JoinAnswer(Cluster: 1, Members: members))]).Members);
         Assert.StartsWith("it waits for b, which may", Round(search, "a", "c", "d").State, StringComparison.Ordinal);
-        Assert.Equal("a,b,c,d", Round(search, "a", "b", "c", "d").Founding?.Founders);
+        Assert.Equal("a,b,c,d", Round(search, "a", "b", "c", "d").Founding?.Place!.Founders);
     }
 
     [Fact]
     public void The_refusal_of_an_earlier_version_counts_as_a_cluster()
     {
-        var search = new ClusterSearch(Named("a"), Expected);
+        var search = SearchOf(Named("a"));
         Assert.Single(search.Decide(["old:1"], [new("old:1", new JoinAnswer("a node's name has 1 to 64 characters"))]).Members);
         Assert.Null(Round(search, "a", "b", "c").Founding);
     }
@@ -63,19 +63,19 @@ public sealed class ClusterSearchTests
     [Fact]
     public void An_address_that_DNS_omits_is_asked_for_as_long_as_it_answers()
     {
-        var search = new ClusterSearch(Named("a"), Expected);
+        var search = SearchOf(Named("a"));
         Round(search, "a", "d");
         string[] resolved = ["a:1", "b:1", "c:1"];
         Assert.Equal([.. resolved, "d:1"], search.AddressesToAsk(resolved));
         Assert.Null(search.Decide(resolved, [Empty("a"), Empty("b"), Empty("c"), new("d:1", null, IsBusy: true)]).Founding);
-        Assert.Equal("a,b,c", search.Decide(resolved, [Empty("a"), Empty("b"), Empty("c"), new("d:1", null)]).Founding?.Founders);
+        Assert.Equal("a,b,c", search.Decide(resolved, [Empty("a"), Empty("b"), Empty("c"), new("d:1", null)]).Founding?.Place!.Founders);
     }
 
     [Fact]
     public void A_node_waits_for_nodes_with_its_name_or_other_settings_and_between_two_clusters()
     {
         static string StateWith(params SearchReply[] more) =>
-            new ClusterSearch(Named("a"), Expected).Decide(["a:1"], [Empty("a"), Empty("b"), Empty("c"), .. more]).State;
+            SearchOf(Named("a")).Decide(["a:1"], [Empty("a"), Empty("b"), Empty("c"), .. more]).State;
         var members = MembersRecord.Of(Membership.CreateFirst([("x", "x:1")]));
         Assert.Equal("two nodes have the name a", StateWith(new SearchReply("d:1", new(Candidate: Named("a") with { Address = "d:1" }))));
         Assert.StartsWith(
@@ -97,6 +97,8 @@ public sealed class ClusterSearchTests
     [InlineData("n3", "n3.nodes:1", "nodes", true)]
     public void Only_the_first_pods_of_a_StatefulSet_are_founders(string name, string address, string? service, bool canFound) =>
         Assert.Equal(canFound, ClusterSearch.CanFound(name, address, service, Expected));
+
+    private static ClusterSearch SearchOf(Candidate self) => new(self, new() { Join = "dns:nodes:1", ExpectedNodes = Expected });
 
     private static Candidate Named(string name) => new(name, $"{name}:1", CanFound: true, Groups: 1);
 
@@ -199,7 +201,7 @@ public sealed class ClusterSearchTests
         {
             if (!_isCalm && (machine == _longDown || _random.Below(8) != 0))
                 return;
-            machine.Search = new ClusterSearch(machine.Self, Expected);
+            machine.Search = SearchOf(machine.Self);
             if (machine.Identity is { IsFinal: false } provisional)
                 machine.Search.Remember(provisional);
             else if (machine.Identity is { } final)
@@ -225,16 +227,16 @@ public sealed class ClusterSearchTests
             var result = search.Decide(resolved, replies);
             if (machine.Attempt is { } attempt)
             {
-                if (!result.Replaces(attempt))
+                if (!result.Replaces(new(attempt)))
                     return;
                 Stop(machine, losesDirectory: false);
                 machine.Search = search;
             }
             else if (result.Founding is { } founding)
             {
-                Open(machine, founding);
+                Open(machine, founding.Place!);
             }
-            else if (result.Members is [var member, ..] && _machines.Single(m => m.Self.Address == member.Address).Cluster is { } cluster)
+            else if (result.Members is [var member, ..] && _machines.Single(m => m.Self.Address == member).Cluster is { } cluster)
             {
                 var members = cluster.Place.Members;
                 members = members.Find(machine.Self.Name) is { } before ? members.Without(before.Number) : members;

@@ -191,14 +191,11 @@ public sealed class NodeDiscoveryTests : IDisposable
     [Theory]
     [InlineData(null, true)]
     [InlineData("10.0.0.1", false)]
-    public async Task The_number_in_a_name_is_an_ordinal_only_in_Kubernetes(string? kubernetes, bool canFound)
+    public void The_number_in_a_name_is_an_ordinal_only_in_Kubernetes(string? kubernetes, bool canFound)
     {
         var options = new RaftKvOptions { NodeName = "node-3", Join = "dns:nodes:7001" }.Copy();
-        var discovery = new NodeDiscovery(
-            options, ClientClock.Default, NullLoggerFactory.Instance, _ => { }, v => v == "KUBERNETES_SERVICE_HOST" ? kubernetes : null);
-        var request = ClusterMessages.Serialize(JoinRequest.ForSearch(new("node-1", "node-1.nodes:7001"), 0));
-        var answer = JsonSerializer.Deserialize(await discovery.OnJoinAsync(request, null, default), ClusterMessages.Default.JoinAnswer);
-        Assert.Equal(canFound, answer!.Candidate!.CanFound);
+        var candidate = ClusterEntry.CandidateOf(options, options.Members[0].Address, v => v == "KUBERNETES_SERVICE_HOST" ? kubernetes : null);
+        Assert.Equal(canFound, candidate.CanFound);
     }
 
     [Fact]
@@ -265,7 +262,7 @@ public sealed class NodeDiscoveryTests : IDisposable
     public void A_node_that_can_create_a_cluster_beyond_this_machine_needs_a_secret()
     {
         var refusal = Assert.Throws<RaftKvStartException>(() =>
-            NodeStarter.OpenSecurity(Options(0), new(IPAddress.Any, 7001), new PhysicalFileSystem(), NullLogger.Instance));
+            PeerPort.OpenSecurity(Options(0), new(IPAddress.Any, 7001), new PhysicalFileSystem(), NullLogger.Instance));
         Assert.Contains("--cluster-secret", refusal.Message, StringComparison.Ordinal);
     }
 

@@ -14,7 +14,7 @@ public sealed class ReadmissionTests
     [Fact]
     public async Task Each_founder_in_turn_is_replaced_by_an_empty_node_with_the_same_settings()
     {
-        await using var cluster = new TestCluster(3);
+        await using var cluster = new TestCluster(3, Hurry);
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("k", "1");
         for (var i = 0; i < 3; i++)
@@ -33,9 +33,46 @@ public sealed class ReadmissionTests
     }
 
     [Fact]
-    public async Task An_empty_node_that_gets_no_answer_at_its_start_ends_when_its_cluster_appears()
+    public async Task An_empty_node_waits_for_five_minutes_of_a_working_cluster_and_the_status_says_so()
     {
         await using var cluster = new TestCluster(3);
+        await cluster.StartAllAsync();
+        await LoseAsync(cluster, 2);
+        await cluster.StopAsync(1);
+        var node = cluster.Nodes[2] = new RaftKvNode(cluster.OptionsOf(2));
+        var opening = node.Lifecycle.OpenAsync(NullLoggerFactory.Instance, default);
+        await Wait.SimulatedAsync(TimeSpan.FromMinutes(2), default);
+        await cluster.StartAsync(1);
+
+        await Wait.SimulatedAsync(TimeSpan.FromMinutes(4.5), default);
+        Assert.Contains("takes the place of member n3 after 300 s", node.DescribeReadiness().Reason, StringComparison.Ordinal);
+        Assert.StartsWith("a node with an empty data directory", cluster[0].Describe().Nodes[2].Problem, StringComparison.Ordinal);
+        Assert.False(opening.IsCompleted);
+
+        await opening.WithPatience();
+        await node.FirstReady.WithPatience();
+        Assert.Equal([(0, null), (0, null), (1, null)], cluster[0].Describe().Nodes.Select(n => (n.Replacements, n.Problem)));
+    }
+
+    [Fact]
+    public async Task A_second_machine_with_the_name_of_a_member_does_not_take_its_place_during_a_restart()
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.StartAllAsync();
+        await cluster.StopAsync(2);
+        var options = cluster.OptionsOf(2);
+        (options.DataDirectory, options.Members) = ($"{options.DataDirectory}-twin", [.. options.Members.Take(2), new("n3", "127.0.0.1:1")]);
+        var twin = RaftKvNode.StartAsync(options);
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(30), default);
+        await (await cluster.StartAsync(2)).FirstReady.WithPatience();
+        var refusal = await Assert.ThrowsAsync<RaftKvStartException>(twin.WithPatience);
+        Assert.EndsWith("choose another name", refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task An_empty_node_that_gets_no_answer_at_its_start_ends_when_its_cluster_appears()
+    {
+        await using var cluster = new TestCluster(3, Hurry);
         await cluster.StartAllAsync();
         for (var i = 0; i < 2; i++)
         {
@@ -56,7 +93,7 @@ public sealed class ReadmissionTests
     [Fact]
     public async Task A_second_process_with_the_settings_of_a_running_member_does_not_wait_for_its_place()
     {
-        await using var cluster = new TestCluster(3);
+        await using var cluster = new TestCluster(3, Hurry);
         await cluster.StartAllAsync();
         var options = cluster.OptionsOf(2);
         options.DataDirectory += "-twin";
@@ -67,7 +104,7 @@ public sealed class ReadmissionTests
     [Fact]
     public async Task The_first_node_of_a_grown_cluster_is_replaced_if_it_lists_the_others()
     {
-        await using var cluster = new TestCluster(1);
+        await using var cluster = new TestCluster(1, Hurry);
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("k", "1");
         RaftKvNode[] others = [await cluster.JoinAsync("n2"), await cluster.JoinAsync("n3")];
@@ -82,7 +119,7 @@ public sealed class ReadmissionTests
     [Fact]
     public async Task A_node_whose_mount_is_missing_does_not_replace_the_only_copy_of_a_group()
     {
-        await using var cluster = new TestCluster(3, o => (o.Groups, o.ReplicationFactor) = (3, 1));
+        await using var cluster = new TestCluster(3, o => (o.Groups, o.ReplicationFactor, o.ReplaceEmptyNodesAfter) = (3, 1, TimeSpan.Zero));
         await cluster.StartAllAsync();
         await cluster.AwaitSingleReplicasAsync();
         await cluster.StopAsync(2);
@@ -96,7 +133,7 @@ public sealed class ReadmissionTests
     [Fact]
     public async Task An_old_machine_only_delays_the_founders_of_a_new_cluster()
     {
-        await using var cluster = new TestCluster(3);
+        await using var cluster = new TestCluster(3, Hurry);
         await cluster.StartAllAsync();
         await cluster[0].DefaultTenant.PutAsync("k", "old");
         await LoseAsync(cluster, 0);
@@ -116,7 +153,7 @@ public sealed class ReadmissionTests
     [Fact]
     public async Task A_survivor_that_was_recovered_alone_admits_no_founder()
     {
-        await using var cluster = new TestCluster(3);
+        await using var cluster = new TestCluster(3, Hurry);
         await cluster.StartAllAsync();
         await cluster.StopAsync(2);
         await LoseAsync(cluster, 0);
@@ -131,7 +168,7 @@ public sealed class ReadmissionTests
     [Fact]
     public async Task A_node_with_an_initial_restore_joins_only_members_that_have_that_option_too()
     {
-        await using var cluster = new TestCluster(3);
+        await using var cluster = new TestCluster(3, Hurry);
         await cluster.StartAllAsync();
         await LoseAsync(cluster, 0);
         var options = cluster.OptionsOf(0);
@@ -145,6 +182,8 @@ public sealed class ReadmissionTests
         cluster.Nodes[0] = await RaftKvNode.StartAsync(options).WithPatience();
         Assert.Equal("1", (await cluster[0].DefaultTenant.GetAsync("k"))?.Text);
     }
+
+    private static void Hurry(RaftKvOptions options) => options.ReplaceEmptyNodesAfter = TimeSpan.FromSeconds(1);
 
     private static async Task AssertWaitsAsync(RaftKvOptions options, string reason)
     {

@@ -83,7 +83,7 @@ public sealed class SearchingApplicationTests : IDisposable
         {
             await StartAsync(first);
             await PortOf(first).OpenAsync().WaitAsync(Patience);
-            RemovalMark.Set(first.Services.GetRequiredService<RaftKvNode>().Running.Open.Directory);
+            DirectoryMark.Removed.Set(first.Services.GetRequiredService<RaftKvNode>().Running.Open.Directory);
             await first.StopAsync().WaitAsync(Patience);
         }
 

@@ -72,17 +72,17 @@ public sealed class SecurePeersTests : IDisposable
     {
         await using var cluster = new TestCluster(1);
         var (options, files, log) = (cluster.OptionsOf(0), new PhysicalFileSystem(), new LineLogger());
-        var refusal = Assert.Throws<RaftKvStartException>(() => NodeStarter.OpenSecurity(options, Elsewhere, files, log));
+        var refusal = Assert.Throws<RaftKvStartException>(() => PeerPort.OpenSecurity(options, Elsewhere, files, log));
         Assert.StartsWith("every program that reaches 192.0.2.1:7001 could read", refusal.Message, StringComparison.Ordinal);
-        Assert.Null(NodeStarter.OpenSecurity(options, new IPEndPoint(IPAddress.Loopback, 7001), files, log));
+        Assert.Null(PeerPort.OpenSecurity(options, new IPEndPoint(IPAddress.Loopback, 7001), files, log));
         options.InsecurePeers = true;
-        Assert.Null(NodeStarter.OpenSecurity(options, Elsewhere, files, log));
+        Assert.Null(PeerPort.OpenSecurity(options, Elsewhere, files, log));
         Assert.Empty(log.Lines);
 
         // A cluster of an earlier version goes on.
         await cluster.StartAllAsync();
         options.InsecurePeers = false;
-        Assert.Null(NodeStarter.OpenSecurity(options, Elsewhere, files, log));
+        Assert.Null(PeerPort.OpenSecurity(options, Elsewhere, files, log));
         Assert.StartsWith("Warning: every program that reaches 192.0.2.1:7001 can read", Assert.Single(log.Lines), StringComparison.Ordinal);
     }
 

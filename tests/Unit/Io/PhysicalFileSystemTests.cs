@@ -162,10 +162,10 @@ public sealed class PhysicalFileSystemTests : IDisposable
     {
         Skip.IfNot(OperatingSystem.IsLinux(), "the system is not Linux");
         using var file = File.Open(PathOf("lock"), FileMode.CreateNew);
-        Assert.True(NativeMethods.IsSameInode(file.SafeFileHandle, PathOf("lock")));
+        Assert.True(NativeMethods.LeadsTo(PathOf("lock"), NativeMethods.InodeOf(file.SafeFileHandle)));
         File.WriteAllText(PathOf("new"), "");
         File.Move(PathOf("new"), PathOf("lock"), overwrite: true);
-        Assert.False(NativeMethods.IsSameInode(file.SafeFileHandle, PathOf("lock")));
+        Assert.False(NativeMethods.LeadsTo(PathOf("lock"), NativeMethods.InodeOf(file.SafeFileHandle)));
     }
 
     private string PathOf(string name) => Path.Combine(_home.FullName, name);

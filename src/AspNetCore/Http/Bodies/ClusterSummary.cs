@@ -114,7 +114,7 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
         List<ClusterProblem> answers =
         [
             new("Then move aside what is left of its directory, and start it with its usual settings. The other nodes send it the data. "
-                + "If these settings name no other running node, add --join as below, or Join in an embedded node.",
+                + "Add --join as below, or Join in an embedded node: without it, the node first waits some minutes for a late disk.",
                 $"raftkv serve --id {node.Name} --data EMPTY_DIRECTORY --listen {node.Address} --join {member.Address}"),
         ];
         // The cluster refuses a removal that leaves a group with fewer replicas.

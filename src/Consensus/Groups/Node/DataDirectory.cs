@@ -20,7 +20,7 @@ namespace RaftKv.Consensus.Groups.Node;
 /// a peer. The next start removes its files and replaces it.
 /// Invariant: a retired directory creates no cluster. It keeps its list of members until the node has joined again.
 /// Invariant: a directory with a file of a later format is refused before any file is changed.
-/// Invariant: only the process that holds the lock changes a file.
+/// Invariant: only the process that holds the lock changes a file, and only in the locked directory (<see cref="BoundFileSystem"/>).
 /// Invariant: the incarnation stays the same from the first start, also while the identity is provisional. The first
 /// founder may have become final before this node ended, and then remembers its incarnation.
 /// Invariant: a founded node takes its own number and those of its peers from the directory, not from the settings
@@ -51,14 +51,16 @@ public sealed class DataDirectory : IDisposable
     private const string StorePrefix = "store-";
 
     private readonly IFileSystem _files;
-    private readonly IDisposable _lock;
+    private readonly IHeldLock _lock;
+    private readonly string _identityPath;
     private volatile int _level;
     private StartRegistry? _starts;
 
-    private DataDirectory(IFileSystem files, string path, NodeIdentity identity, MemberList members, int stores, int level, IDisposable heldLock)
+    private DataDirectory(IFileSystem files, string path, NodeIdentity identity, MemberList members, int stores, int level, IHeldLock heldLock)
     {
         (_files, FullPath, Identity, Members, Stores, IsNew, _level, _lock) = (files, path, identity, members, stores, !identity.IsFinal,
             level, heldLock);
+        _identityPath = Path.Combine(path, IdentityFile.Name);
         Groups = GroupList.Open(files, path, GroupMap.CreateFirst(Math.Max(1, identity.Groups), identity.FounderCount));
         Clocks = ClockFile.Open(files, path);
     }
@@ -129,12 +131,7 @@ public sealed class DataDirectory : IDisposable
         ArgumentOutOfRangeException.ThrowIfLessThan(request.Stores, 1);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(request.Stores, MaxStores);
         path = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
-        // Checked before the lock file is created, so that a foreign directory is not changed.
-        RefuseForeign(files, path);
-        if (!HasIdentity(files, path))
-            CreateDurably(files, path);
-        var heldLock = locks.TryAcquire(Path.Combine(path, LockName))
-            ?? throw new DataDirectoryException($"data directory {path} is in use by another node, of this process or of another");
+        var heldLock = Lock(files, locks, path);
         try
         {
             RefuseForeign(files, path);
@@ -151,14 +148,16 @@ public sealed class DataDirectory : IDisposable
 
                 incarnation = found.Incarnation;
                 wasMember = FindLastMembers(files, path) is not null;
-                if (wasMember && request.Join is null)
-                    throw RefuseRetired(path);
-                RemoveLeftovers(files, path, keepsMembers: wasMember);
             }
 
-            var admission = request.Join?.Invoke();
+            // The disk can have gone since the caller has found its identity.
+            if (!request.CanCreate)
+                throw new DataDirectoryException($"data directory {path} has lost its data during the start: check its mounts");
+            var admission = request.Place;
             if (wasMember && admission is null)
                 throw RefuseRetired(path);
+            if (HasIdentity(files, path))
+                RemoveLeftovers(files, path, keepsMembers: wasMember);
             var members = admission?.Members ?? request.Members;
             var claimed = Claimed(request, members, admission, incarnation);
             AtomicFile.Replace(files, Path.Combine(path, IdentityFile.Name),
@@ -174,6 +173,19 @@ public sealed class DataDirectory : IDisposable
             heldLock.Dispose();
             throw;
         }
+    }
+
+    /// <summary>Creates a data directory if it is missing, and locks it. Writes no identity.</summary>
+    /// <param name="path">The full path, without a separator at its end.</param>
+    /// <inheritdoc cref="Open" path="/exception"/>
+    public static IHeldLock Lock(IFileSystem files, IFileLocks locks, string path)
+    {
+        // Checked before the lock file is created, so that a foreign directory is not changed.
+        RefuseForeign(files, path);
+        if (!HasIdentity(files, path))
+            CreateDurably(files, path);
+        return locks.TryAcquire(Path.Combine(path, LockName))
+            ?? throw new DataDirectoryException($"data directory {path} is in use by another node, of this process or of another");
     }
 
     /// <summary>Counts a start of the node; durable on return. The registry is closed with the directory.</summary>
@@ -303,14 +315,16 @@ public sealed class DataDirectory : IDisposable
     }
 
     /// <summary>
-    /// True if the directory is still at its path. The files of a removed directory accept writes that no process will
-    /// read.
+    /// True if the locked directory is still at its path, and has not been emptied. Otherwise its open files accept writes that the next start
+    /// would not find. Thread-safe.
     /// </summary>
-    public bool IsInPlace => HasIdentity(_files, FullPath);
+    public bool IsInPlace => _lock.IsAtItsPath && _files.FileExists(_identityPath);
 
     /// <summary>The reason for the stop of the node when the directory is not in place.</summary>
-    public string RemovedReason =>
-        $"data directory {FullPath} was removed or moved while the node ran: writes that it has acknowledged since then are lost";
+    public string RemovedReason => DescribeRemoval(FullPath);
+
+    internal static string DescribeRemoval(string path) =>
+        $"data directory {path} was removed or moved while the node ran, or a disk was mounted there: the node's data is not at that path now";
 
     public void Dispose()
     {

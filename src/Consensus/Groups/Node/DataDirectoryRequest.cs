@@ -17,11 +17,11 @@ public sealed record DataDirectoryRequest
     /// <summary>Id of the cluster, for a new directory. An existing one keeps its own.</summary>
     public required ulong Cluster { get; init; }
 
-    /// <summary>
-    /// Asks a running cluster to admit this node. Called for a new directory, while its lock is held. Null, or a result of null, to
-    /// create a cluster with <see cref="Members"/>.
-    /// </summary>
-    public Func<Admission?>? Join { get; init; }
+    /// <summary>The cluster of a new directory; null to create a cluster with <see cref="Members"/>.</summary>
+    public Admission? Place { get; init; }
+
+    /// <summary>False refuses a directory without a final identity.</summary>
+    public bool CanCreate { get; init; } = true;
 
     /// <summary>Name of the cluster; null accepts the name in an existing directory.</summary>
     public string? ClusterName { get; init; }

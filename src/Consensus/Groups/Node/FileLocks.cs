@@ -11,5 +11,5 @@ public sealed class FileLocks : IFileLocks
 
     public static FileLocks Instance { get; } = new();
 
-    public IDisposable? TryAcquire(string path) => InodeLock.TryAcquire(path);
+    public IHeldLock? TryAcquire(string path) => InodeLock.TryAcquire(path);
 }

@@ -1,3 +1,5 @@
+using RaftKv.Engine.Io;
+
 namespace RaftKv.Consensus.Groups.Node;
 
 /// <summary>
@@ -11,5 +13,5 @@ public interface IFileLocks
     /// </summary>
     /// <exception cref="IOException">The file cannot be opened for another reason.</exception>
     /// <exception cref="UnauthorizedAccessException">The process may not open the file.</exception>
-    IDisposable? TryAcquire(string path);
+    IHeldLock? TryAcquire(string path);
 }

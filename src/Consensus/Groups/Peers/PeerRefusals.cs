@@ -6,7 +6,7 @@ namespace RaftKv.Consensus.Groups.Peers;
 /// <remarks>
 /// Invariant: a starting node stops when a member knows its data directory with another incarnation. Any node stops when the members that accept
 /// it are no majority (ClusterFoundingTests).
-/// Invariant: the refusals of another cluster stop no node of a founded one (OtherLifeTests).
+/// Invariant: the refusals of another cluster stop no node of a founded one here (OtherLifeTests). Its claims are only noted.
 /// </remarks>
 internal sealed class PeerRefusals
 {
@@ -19,16 +19,14 @@ internal sealed class PeerRefusals
     /// <summary>Returns true if this process has been part of a cluster with a leader.</summary>
     public Func<bool> HasServed { get; set; } = static () => false;
 
-    /// <summary>Returns the reason of a node that is no member, and knows this node with another directory; null if there is no new one.</summary>
-    public string? TakeStrangersClaim()
-    {
-        lock (_refusingPeers)
-        {
-            var claim = _strangersClaim;
-            _strangersClaim = null;
-            return claim;
-        }
-    }
+    /// <summary>True if <see cref="TakeStrangersClaim"/> would return a claim.</summary>
+    public bool HasStrangersClaim => Volatile.Read(ref _strangersClaim) is not null;
+
+    /// <summary>Notes that a node of another cluster takes this node for one of its members.</summary>
+    public void RecordStrangersClaim(string reason) => Volatile.Write(ref _strangersClaim, reason);
+
+    /// <summary>Returns the reason of the latest such claim; null if there is no new one.</summary>
+    public string? TakeStrangersClaim() => Interlocked.Exchange(ref _strangersClaim, null);
 
     /// <summary>Notes that a peer has accepted this node's connection.</summary>
     public void OnConnected(ulong peer)
@@ -50,11 +48,7 @@ internal sealed class PeerRefusals
         if (members.Find(peer) is null)
         {
             if (code == RefusalCode.Incarnation)
-            {
-                lock (_refusingPeers)
-                    _strangersClaim = reason;
-            }
-
+                RecordStrangersClaim(reason);
             return false;
         }
 

@@ -523,6 +523,8 @@ public sealed class WriteAheadLog : IDisposable
     /// </summary>
     private void Publish(ReadOnlySpan<WalBatch> batches, int frameLength, ulong firstNeeded)
     {
+        if (_options.FindDisplacement() is { } reason)
+            throw _failure = new WalFailedException(reason, new IOException(reason));
         _sequence++;
         _frames++;
         _bytes += frameLength;

@@ -93,14 +93,16 @@ internal sealed class MemoryDisk : IFileSystem, IFileLocks
         // Names are never lost.
     }
 
-    public IDisposable? TryAcquire(string path)
+    public IHeldLock? TryAcquire(string path)
     {
         lock (_gate)
             return _locked.Add(path) ? new HeldFile(this, path) : null;
     }
 
-    private sealed class HeldFile(MemoryDisk disk, string path) : IDisposable
+    private sealed class HeldFile(MemoryDisk disk, string path) : IHeldLock
     {
+        public bool IsAtItsPath => true;
+
         public void Dispose()
         {
             lock (disk._gate)

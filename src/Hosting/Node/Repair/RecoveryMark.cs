@@ -24,7 +24,7 @@ internal static class RecoveryMark
     /// <summary>Ends a recovery; durable on return.</summary>
     public static void Clear(DataDirectory directory)
     {
-        RemovalMark.Clear(directory);
+        DirectoryMark.ClearAll(directory);
         directory.Files.DeleteFile(PathIn(directory));
         directory.Files.SyncDirectory(directory.FullPath);
     }

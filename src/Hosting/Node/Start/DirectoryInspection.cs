@@ -112,6 +112,18 @@ internal sealed class DirectoryInspection
             AddGroup(group.Group, group, default, 0, 0, null);
         _report.Groups.Sort((a, b) => a.Group.CompareTo(b.Group));
         AddTenants();
+        if (_report.IsSound)
+            Rehearse(members!.Find(identity.Number), hasPeers ? FromPeers : FromBackup);
+    }
+
+    /// <summary>Files that are each intact can still be refused together.</summary>
+    private void Rehearse(Member? self, string remedy)
+    {
+        _progress("rehearsing a start");
+        var refusal = self is null ? new("the file 'members' does not list this node", remedy)
+            : StartRehearsal.FindRefusal(_disk, _path, self, _report.IsEncrypted ? _master : null, remedy);
+        if (refusal is not null)
+            _report.Findings.Add(refusal);
     }
 
     private static bool IsOnlyHolder(int store, int stores, ulong self, Membership members, GroupMap? groups) =>

@@ -1,7 +1,5 @@
 using System.Buffers.Binary;
 using System.Collections.Concurrent;
-using System.Net;
-using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Clock;
@@ -9,7 +7,6 @@ using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Transport;
-using RaftKv.Consensus.Transport.Security;
 using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Io;
@@ -54,44 +51,27 @@ internal static class NodeStarter
     private const long LongestBusyTimeout = 3_000_000_000;
 
     /// <summary>
-    /// Opens and starts a node with real files, sockets and threads. With <paramref name="isAlone"/>, it runs without a network, as the
-    /// only voter of all groups. With <paramref name="canMove"/>, it takes another port if its own one is in use. With a
-    /// <paramref name="discovery"/>, a new node searches its cluster. Otherwise it tries the <paramref name="readmission"/> first. In a simulation,
-    /// the node gets the simulation's threads and network.
+    /// Opens and starts a node with real files, sockets and threads. Without a <paramref name="port"/>, it runs without a network, as the only
+    /// voter of all groups. In a simulation, the node gets the simulation's threads and network.
     /// </summary>
     public static async Task<OpenNode> StartAsync(
         RaftKvOptions options,
         IFileSystem disk,
         ProcessMemory memory,
         ILoggerFactory loggers,
-        bool isAlone,
-        bool canMove,
+        PeerPort? port,
+        StartChoice choice,
         NodeInstruments? instruments,
-        NodeDiscovery? discovery,
-        Readmission? readmission,
         CancellationToken cancellationToken)
     {
-        var files = new RetryingFileSystem(disk);
-        options.Notes.Log(NodeLog.Create(loggers), hasMasterKey: (options.KeyFile ?? options.MasterKey) is not null);
-        // An existing node may continue, as it could in earlier versions. The log has a warning of low memory then.
-        if ((MemoryDefaults.Refuse(MemoryDefaults.Available) ?? RefuseWithoutValue(options)) is { } problem
-            && DataDirectory.Identify(files, options.DataDirectory) is null)
-            throw new RaftKvStartException(problem);
-        var self = options.Members.Single(m => m.Name == options.NodeName);
+        var bound = new BoundFileSystem(disk, LocksOf(disk));
+        var files = new RetryingFileSystem(bound);
         var simulator = INodeSimulator.Current;
-        var hasSockets = !isAlone && simulator is null;
-        var listen = !hasSockets
-            ? new IPEndPoint(IPAddress.Loopback, 0)
-            : await ResolveAsync(self, options.ListenAddress, cancellationToken);
-        var security = isAlone ? null : OpenSecurity(options, listen, files, NodeLog.Create(loggers));
-        var bound = hasSockets && (listen.Port == 0 || canMove) ? ListenAtFreePort(self, listen, canMove) : null;
-        if (bound is not null)
+        var isAlone = port is null;
+        if (port is not null && port.Members != options.Members)
         {
-            // The port is taken first, because the list of members names it.
-            listen = (IPEndPoint)bound.LocalEndPoint!;
-            self = self with { Address = $"{self.Address[..self.Address.LastIndexOf(':')]}:{listen.Port}" };
             options = options.Copy();
-            options.Members = [self];
+            options.Members = port.Members;
         }
 
         var clock = MonotonicClock.Current;
@@ -116,12 +96,11 @@ internal static class NodeStarter
         };
         TcpTransport? transport = null;
         ThreadedDriver? driver = null;
-        Admission? found = null;
         NodeEnvironment environment = null!;
         environment = new NodeEnvironment
         {
             Files = new RepairingFileSystem(files),
-            Locks = LocksOf(disk),
+            Locks = bound,
             Memory = memory,
             Clock = clock,
             Instruments = instruments,
@@ -136,54 +115,30 @@ internal static class NodeStarter
                     OnCheckpointSkipped = damage => NodeLog.CheckpointSkipped(NodeLog.Create(loggers), path, damage),
                 }),
                 cancellationToken),
-            Bind = (own, registry, versions, starts, handler) =>
-                isAlone
-                    ? new NoTransport()
-                    : simulator?.Bind(self.Address, new(own, registry, versions, starts), handler) ?? (transport = Bind(
-                        own, listen, bound, self, options, registry, versions, starts, handler, security, () => driver!.Sockets.OfPeers, loggers)),
+            Bind = (own, registry, versions, starts, handler) => port is null ? new NoTransport()
+                : simulator?.Bind(port.Self.Address, new(own, registry, versions, starts), handler) ?? (transport = new TcpTransport(
+                    own, TransportOptionsOf(options, port, () => driver!.Sockets.OfPeers), registry, versions, starts, handler,
+                    loggers.CreateLogger<TcpTransport>())),
             IsAlone = isAlone,
             Adjust = configuration => configuration with { IsOnlyVoter = isAlone, LimitsPools = simulator is null },
             MakeDriver = shards => simulator?.CreateDriver(shards) ?? (driver = new ThreadedDriver(clock, shards)),
-            Join = options.Join is null && readmission is null ? null : () => found ?? JoinAsync().ForBlocking().GetAwaiter().GetResult(),
+            Choice = choice,
         };
-        async Task<Admission?> JoinAsync()
-        {
-            var provisional = DataDirectory.IdentifyProvisional(files, options.DataDirectory);
-            var lastMembers = provisional is null ? null : DataDirectory.FindLastMembers(files, options.DataDirectory);
-            var (address, unbound) = (options.ListenAddress ?? self.Address, hasSockets && bound is null ? listen : null);
-            if (discovery is not null)
-                return await discovery.FindPlaceAsync(
-                    provisional, lastMembers, hasSockets ? Listen(self, address, listen) : null, security, cancellationToken).ConfigureAwait(false);
-            var place = readmission is null ? null
-                : await readmission.TryJoinAsync(self, provisional, lastMembers, security, CheckPort, cancellationToken).ConfigureAwait(false);
-            if (place is not null || options.Join is null)
-                return place;
-            return await ClusterJoin.JoinAsync(options, options.Join, self, unbound, security, loggers, cancellationToken).ConfigureAwait(false);
-
-            void CheckPort()
-            {
-                if (unbound is not null)
-                    Listen(self, address, unbound).Dispose();
-            }
-        }
-
         OpenNode? node = null;
         try
         {
-            // A simulation has one thread, on which blocked nodes cannot wait for each other.
-            if (simulator is not null && discovery is not null && DataDirectory.Identify(files, options.DataDirectory) is null)
-                found = await JoinAsync().ConfigureAwait(false);
-            node = Open(options, environment, loggers) with { Security = security, CanAskAddresses = !isAlone };
+            node = Open(options, environment, loggers) with { Security = port?.Security, CanAskAddresses = !isAlone };
+            bound.OnDisplaced = node.Runtime.Fail;
             files.StopWaiting();
             var hasJoined = options.Join is not null || node.Directory.Identity.Number > (ulong)node.Directory.Identity.FounderCount;
             if (!isAlone && (!node.Directory.IsNew || hasJoined))
                 node.Runtime.UpgradeWait.Begin();
             node.Runtime.Start();
             // A removed node must not vote for another removed node.
-            if (!isAlone && !RemovalMark.IsSet(node.Directory))
+            if (port is not null && DirectoryMark.Find(node.Directory) is null)
             {
                 transport?.Start();
-                simulator?.Listen(self.Address);
+                simulator?.Listen(port.Self.Address);
             }
 
             _ = node.Runtime.DisconnectOnFailureAsync();
@@ -203,11 +158,6 @@ internal static class NodeStarter
             await driver.StopAsync("the node could not start");
             throw;
         }
-        finally
-        {
-            if (transport is null)
-                bound?.Dispose();
-        }
     }
 
     /// <summary>Opens and recovers all parts of a node. The caller starts it.</summary>
@@ -225,10 +175,11 @@ internal static class NodeStarter
                 Cluster = ClusterId.Provisional(options.ClusterName, configured.Members.Select(m => (m.Name, m.Address))),
                 ClusterName = options.ClusterName,
                 Groups = options.Groups == 0 ? null : options.Groups,
-                Join = environment.Join,
+                Place = environment.Choice.Place,
+                CanCreate = !environment.Choice.IsResuming,
                 Stores = ShardsOf(options),
                 FreshIncarnation = environment.RandomNumber(),
-                MasterKey = options.ReadMasterKey(),
+                MasterKey = environment.MasterKey ?? options.ReadMasterKey(),
                 UnixMilliseconds = () => environment.Clock.UnixMilliseconds,
             });
             opened.Push(directory);
@@ -447,126 +398,19 @@ internal static class NodeStarter
             CreateIfMissing = directory.IsNew || !hasPromised,
             Keys = directory.Keys,
             Clock = () => environment.Clock.Now,
+            FindDisplacement = () => directory.IsInPlace ? null : directory.RemovedReason,
         });
     }
 
-    private static async Task<IPEndPoint> ResolveAsync(RaftKvMember self, string? configured, CancellationToken cancellationToken)
+    private static TransportOptions TransportOptionsOf(RaftKvOptions options, PeerPort port, Func<Reactor> reactor)
     {
-        var address = configured ?? self.Address;
-        var use = configured is null ? AddressUse.AdvertiseAlone : AddressUse.ListenForPeers;
-        if (!HostPort.TryParse(address, use, out var endpoint, out var problem))
-            throw new RaftKvStartException(problem);
-        try
+        var transport = port.Listen() with
         {
-            return await endpoint.ResolveAsync(cancellationToken);
-        }
-        catch (SocketException e)
-        {
-            throw new RaftKvStartException($"the address {address} of node {self.Name} cannot be resolved: {e.Message}", e);
-        }
-    }
-
-    /// <summary>
-    /// Returns the node's proof of membership; null without one. A new cluster needs it where others can reach the port. A cluster that
-    /// exists goes on as it is.
-    /// </summary>
-    /// <exception cref="RaftKvStartException">A file is not valid, or the new cluster would be open to other machines.</exception>
-    internal static PeerSecurity? OpenSecurity(RaftKvOptions options, IPEndPoint listen, IFileSystem files, ILogger logger)
-    {
-        if (options.ToPeerSecurity() is { } proofs)
-        {
-            try
-            {
-                return new PeerSecurity(proofs);
-            }
-            catch (Exception e) when (e is InvalidDataException or IOException or UnauthorizedAccessException)
-            {
-                throw new RaftKvStartException(e.Message.TrimEnd('.'), e);
-            }
-        }
-
-        if (options.InsecurePeers || IPAddress.IsLoopback(listen.Address))
-            return null;
-        if ((options.Join is null || options.SearchesCluster) && !DataDirectory.IsFounded(files, options.DataDirectory))
-            throw new RaftKvStartException(
-                $"every program that reaches {listen} could read and change all data of the new cluster: give its nodes the same secret "
-                    + "(--cluster-secret FILE, ClusterSecretFile) or certificates (--peer-cert, PeerCertificateFile), or accept the risk with "
-                    + "--insecure-peers (InsecurePeers)");
-        NodeLog.WarnOfInsecurePeers(logger, listen);
-        return null;
-    }
-
-    private static TcpTransport Bind(
-        OwnIdentity own,
-        IPEndPoint listen,
-        Socket? bound,
-        RaftKvMember self,
-        RaftKvOptions options,
-        IPeerRegistry registry,
-        PeerVersions versions,
-        StartRegistry starts,
-        ITransportHandler handler,
-        PeerSecurity? security,
-        Func<Reactor> reactor,
-        ILoggerFactory loggers)
-    {
-        var transport = new TransportOptions
-        {
-            Listen = listen, Bound = bound ?? Listen(self, options.ListenAddress ?? self.Address, listen),
             Reactor = Reactor.HasSockets ? reactor : null,
-            Security = security,
             // The longest result has to fit.
             MaxQueuedBytes = Math.Max(40 << 20, Fit(options, 128 << 20)),
-        }.For(options.ElectionTimeout);
-        transport = options.AdjustTransport(transport);
-        return new TcpTransport(own, transport, registry, versions, starts, handler, loggers.CreateLogger<TcpTransport>());
-    }
-
-    /// <summary>Returns the reason not to create a data directory with these options; null if there is none.</summary>
-    private static string? RefuseWithoutValue(RaftKvOptions options) => options.WithoutValue is [var first, ..]
-        ? $"{first} has no value, and there is no data in {Path.GetFullPath(options.DataDirectory)} yet: give the value, or remove the setting for "
-            + "a new data directory without it"
-        : options.Notes.NewDirectoryRefusal;
-
-    /// <summary>
-    /// Returns the address of a node's last start, where other members look for it; any free port of this machine for a new node. Changes
-    /// nothing: another process may use the directory.
-    /// </summary>
-    /// <exception cref="DataDirectoryException">The data directory is damaged.</exception>
-    /// <exception cref="IOException">The disk failed.</exception>
-    public static string LastAddress(IFileSystem files, string directory, string name) =>
-        (DataDirectory.Identify(files, directory) is null ? null : MemberList.Peek(files, directory).Find(name)?.Address)
-            ?? $"{IPAddress.Loopback}:0";
-
-    /// <summary>Listens at an address. A node that can move takes another port of this machine if its own one is in use.</summary>
-    private static Socket ListenAtFreePort(RaftKvMember self, IPEndPoint endpoint, bool canMove)
-    {
-        // Another address was chosen by the user.
-        if (canMove && IPAddress.IsLoopback(endpoint.Address))
-        {
-            try
-            {
-                return Listener.Bind(endpoint);
-            }
-            catch (SocketException)
-            {
-                endpoint = new IPEndPoint(endpoint.Address, 0);
-            }
-        }
-
-        return Listen(self, self.Address, endpoint);
-    }
-
-    private static Socket Listen(RaftKvMember self, string address, IPEndPoint endpoint)
-    {
-        try
-        {
-            return Listener.Bind(endpoint);
-        }
-        catch (SocketException e)
-        {
-            throw new RaftKvStartException($"node {self.Name} cannot listen on {address}: {e.Message}", e);
-        }
+        };
+        return options.AdjustTransport(transport.For(options.ElectionTimeout));
     }
 
     internal static ulong RandomNumber() => BinaryPrimitives.ReadUInt64LittleEndian(Ambient.RandomBytes(sizeof(ulong))) | 1;

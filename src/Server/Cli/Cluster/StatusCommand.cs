@@ -113,6 +113,8 @@ internal static class StatusCommand
             console.MarkupLine($"[yellow]backups:[/] {Markup.Escape(PrintableText.Of(problem))}");
         if (cluster.Balancing is { } balancing)
             Show(balancing, console);
+        if (cluster.Nodes.Where(n => n.Replacements > 0).Select(DescribeReplacements).ToList() is [_, ..] replaced)
+            console.MarkupLine($"replaced by an empty node: {Markup.Escape(PrintableText.Of(string.Join(", ", replaced)))}");
         foreach (var node in cluster.Nodes.Where(n => n.Problem is not null))
             console.MarkupLine($"[yellow]{Markup.Escape(node.Name)}:[/] {Markup.Escape(PrintableText.Of(node.Problem!))}");
         foreach (var group in all)
@@ -125,6 +127,8 @@ internal static class StatusCommand
                     + $"{Markup.Escape(group.HaltReason ?? "no reason was given")}");
         }
     }
+
+    private static string DescribeReplacements(NodeDescription node) => $"{node.Name} ({Terminal.Count(node.Replacements, "time")})";
 
     private static void ShowZones(ClusterDescription cluster, IAnsiConsole console)
     {

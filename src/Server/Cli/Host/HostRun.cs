@@ -28,6 +28,8 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
     /// </summary>
     private static readonly TimeSpan MinRunTime = TimeSpan.FromSeconds(5);
 
+    private static readonly TimeSpan QuickSearch = TimeSpan.FromSeconds(1);
+
     /// <summary>True if the log of the start follows the output of the call for readiness, with one entry for each kind of warning.</summary>
     public bool HoldsLogUntilReady { get; init; }
 
@@ -131,15 +133,17 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
         }
     }
 
-    /// <summary>Starts a node. While it waits for its initial restore, the HTTP ports answer probes and show the progress.</summary>
+    /// <summary>Starts a node. While it waits for its cluster or its initial restore, the HTTP ports answer probes and give the reason.</summary>
     private async Task OpenAsync(RaftKvNode node, ILoggerFactory loggers, CertificateFiles? certificate, CancellationToken cancellation)
     {
         var opening = node.Lifecycle.OpenAsync(loggers, cancellation);
-        if (await Task.WhenAny(opening, node.Lifecycle.Restoring) != opening)
+        await Task.WhenAny(opening, node.Lifecycle.Waiting);
+        // Most searches end sooner than a server for the probes would start.
+        if (await Task.WhenAny(opening, node.Lifecycle.Restoring, Task.Delay(QuickSearch, CancellationToken.None)) != opening)
         {
-            using var garbage = LimitGarbage([node]);
-            await using var probes = ProbeHost.Build(context => HttpApi.AnswerAsRestoring(context, node.DescribeReadiness()), endpoints, certificate);
+            await using var probes = ProbeHost.Build(context => HttpApi.AnswerAsStarting(context, node.DescribeReadiness()), endpoints, certificate);
             await StartAsync(probes, cancellation);
+            using var garbage = await Task.WhenAny(opening, node.Lifecycle.Restoring) != opening ? LimitGarbage([node]) : null;
             await opening;
             using var drain = new CancellationTokenSource(RespListeners.FailedDrainTime);
             await probes.StopAsync(drain.Token);

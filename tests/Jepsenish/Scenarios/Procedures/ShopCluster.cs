@@ -210,7 +210,7 @@ internal sealed class ShopCluster : IDisposable
             [ShopInstance.OperatorSetting, .. CommonSettings,
                 $"--RaftKv:ClientAddress={instance.ClientAddress}", $"--RaftKv:ClientTokenFile={TokenFile}",
                 $"--RaftKv:ClusterSecretFile={instance.DataDirectory}.secret", $"--RaftKv:KeyFile={instance.DataDirectory}.key",
-                $"--RaftKv:Zone={Zones.GetValueOrDefault(instance.Name)}",
+                $"--RaftKv:Zone={Zones.GetValueOrDefault(instance.Name)}", "--RaftKv:ReplaceEmptyNodesAfter=2s",
                 "--RaftKv:Groups=4", "--RaftKv:LogSegmentBytes=4MiB", .. archive, .. store, .. Settings],
             _clock);
     }

@@ -32,6 +32,7 @@ internal sealed class Procedures(Simulator simulator, RunTrace trace, Site site,
         Step.RecoverEarlier when _losses is [] => Step.LoseNode,
         Step.LoseNode or Step.Recover when site.Nodes.Count < 3 => Step.Grow,
         Step.LoseNode or Step.Restart when !site.IsComplete => Step.Grow,
+        Step.Return when site.HasLoneFounder => Step.Grow,
         Step.Return when FindReturnable() is [] =>
             site.Nodes.Count < 4 ? Step.Grow : plan.Pick([Step.Restore, Step.Rebuild, Step.Recover, Step.PutBack]),
         _ => null,

@@ -35,11 +35,15 @@ internal sealed class Site(Simulator simulator, RunTrace trace, int founders, in
     /// <summary>True if all members run.</summary>
     public bool IsComplete => Nodes[0].Node.Runtime.Members.Members.Count == Nodes.Count;
 
+    /// <summary>True if an old machine could claim the only node, which then waits for an operator. A recovered survivor is never claimed.</summary>
+    public bool HasLoneFounder => Nodes is [{ Node.Runtime.Members.Version: 1 }];
+
     public async Task FoundAsync(string? restoreFrom = null)
     {
         List<SimulatedNode> nodes = [.. Names[..founders].Select(name => Create(name, Names[..founders]))];
         nodes.ForEach(node => (node.Options.Groups, node.Options.RestoreFrom) = (groups, restoreFrom));
         nodes.ForEach(node => (node.Options.FoundingLevel, node.Options.ManualUpgrade) = (FoundingLevel, FoundingLevel is not null));
+        await SwitchOffAsync(_ => founders == 1);
         await StartAsync(nodes);
         nodes.ForEach(node => (node.Options.RestoreFrom, node.Options.ManualUpgrade) = (null, false));
         FoundingLevel = null;
@@ -62,7 +66,7 @@ internal sealed class Site(Simulator simulator, RunTrace trace, int founders, in
     public async Task RestartAsync(List<SimulatedNode> nodes)
     {
         var last = Ambient.Random.Pick(nodes);
-        await SwitchOffAsync(old => old.Name == last.Name);
+        await SwitchOffAsync(old => old.Name == last.Name || (founders == 1 && nodes.Count == 1));
         await StartAsync(nodes.FindAll(node => node != last));
         IsOpen = Nodes.Count > 0;
         await Pacing.SleepAsync(0, Ambient.Random.Pick([1, 2_000]));

@@ -14,7 +14,7 @@ internal sealed class ProcessDisk(Machine machine, SimulatedFileSystem disk) : I
     private bool _ended;
 
     /// <summary>Returns a lock. A machine runs one process at a time, so locks between processes always succeed.</summary>
-    public IDisposable? TryAcquire(string path) => new Lock();
+    public IHeldLock? TryAcquire(string path) => new Lock();
 
     /// <summary>Ends the process. Code that still runs can no longer change the disk.</summary>
     public void End() => _ended = true;
@@ -88,8 +88,10 @@ internal sealed class ProcessDisk(Machine machine, SimulatedFileSystem disk) : I
         machine.Faults.Count(operation);
     }
 
-    private sealed class Lock : IDisposable
+    private sealed class Lock : IHeldLock
     {
+        public bool IsAtItsPath => true;
+
         public void Dispose()
         {
             // Closed by the end of the process.
