@@ -119,7 +119,7 @@ spec:
             - { name: peers, containerPort: 7001 }
             - { name: resp, containerPort: 6379 }
             - { name: http, containerPort: 8080 }
-          # The HTTP port opens when the node has found its cluster and read its log. Until then, this probe holds off the others.
+          # A node with data opens its HTTP port when it has read its log. Until then, this probe holds off the others.
           startupProbe:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 2
