@@ -4,6 +4,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Engine;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Node;
 using RaftKv.Tests.Harness;
 using Xunit;
 using static RaftKv.Tests.Harness.Wait;
@@ -143,10 +144,11 @@ public sealed class ClusterFoundingTests : IDisposable
         for (var start = 0; start < 2; start++)
         {
             await using var empty = await StartAsync(0, [members[0]]);
-            Assert.Contains(
-                "node 1 (n1) is known to node 2 (n2) with another data directory: check its path and mounts. If you are replacing a lost cluster, "
-                + $"stop its old member n2. If only n1 has lost its data: {Advice.Rejoin}",
-                await empty.Failure.WaitAsync(Patience), StringComparison.Ordinal);
+            var reason = await empty.Failure.WaitAsync(Patience);
+            Assert.StartsWith(DirectoryMark.Claimed.Problem, reason, StringComparison.Ordinal);
+            Assert.EndsWith(DirectoryMark.Claimed.Remedy, reason, StringComparison.Ordinal);
+            // The second start fails before a member has reached it.
+            Assert.Equal(start == 0, reason.Contains("n2", StringComparison.Ordinal));
         }
 
         Assert.False(joined.Failure.IsCompleted);
