@@ -11,4 +11,10 @@ public readonly record struct DiskRoom(long UntilCritical, long UntilFull, long 
     public const long MaxBytes = 1L << 60;
 
     public static DiskRoom Unlimited => new(MaxBytes, MaxBytes, 0, false);
+
+    /// <summary>Bytes until <see cref="IStateStore.IsShortOfSpace"/>, from which on the store refuses new data.</summary>
+    public long UntilShort { get; init; } = UntilCritical;
+
+    /// <summary>True if so little is free that the store reclaims garbage at once.</summary>
+    public bool IsTight { get; init; }
 }

@@ -91,6 +91,9 @@ public interface IStateStore : IDisposable
     /// <summary>True if a store that is short of space has used half of the rest. The shard then keeps its write-ahead log short.</summary>
     bool IsSpaceCritical => false;
 
+    /// <summary>True if whole spaces were dropped on a tight disk, and the store still has less data than before.</summary>
+    bool HasDroppedData => false;
+
     /// <summary>
     /// True if space is critical, and further tombstones would take the room that compaction needs to free the earlier ones.
     /// </summary>

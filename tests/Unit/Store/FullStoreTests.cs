@@ -136,6 +136,41 @@ public sealed class FullStoreTests : IDisposable
         Assert.Equal([0, keys - 1], Enumerable.Range(0, keys).Where(key => _store.Get(key) is not null));
     }
 
+    [Fact]
+    public void The_room_for_new_data_ends_at_the_first_refusal()
+    {
+        using var store = new StoreFixture(Options with { LogHeadroomBytes = 128 << 10 });
+        store.Disk.Capacity = DiskBytes;
+        Assert.False(store.Store.MeasureRoom().IsTight);
+        var room = store.Store.MeasureRoom();
+        for (var i = 0; room.UntilShort >= 0; i++, room = store.Store.MeasureRoom())
+        {
+            Assert.False(store.Store.IsShortOfSpace);
+            store.Put(i, StoreFixture.Value(i, 1500));
+        }
+
+        Assert.True(store.Store.IsShortOfSpace && room.IsTight && room.UntilCritical > 0);
+    }
+
+    /// <summary>The copy of a cancelled move gives back no more than it took, which is less than the margin for leaving a shortage.</summary>
+    [Fact]
+    public void A_shortage_ends_without_a_margin_after_a_space_was_dropped()
+    {
+        _store.Put(0, StoreFixture.Value(0, 100));
+        _store.Checkpoint();
+        var withLittleRoom = DiskBytes - _store.Store.MeasureRoom().UntilShort + (8 << 10);
+        foreach (var capacity in new[] { withLittleRoom - (16 << 10), withLittleRoom })
+        {
+            _store.Disk.Capacity = capacity;
+            _store.Store.MeasureRoom();
+            Assert.True(_store.Store.IsShortOfSpace);
+        }
+
+        Clear();
+        Tend(10);
+        Assert.False(_store.Store.IsShortOfSpace);
+    }
+
     /// <summary>The write-ahead log prepares its next segments while the store fills the disk, as in a running node.</summary>
     [Fact]
     public void The_write_ahead_log_leaves_space_for_unwritten_records()

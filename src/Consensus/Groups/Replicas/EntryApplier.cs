@@ -137,8 +137,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     {
         ulong? fallback = replica.Core.Configuration.Members().Count == 1 ? _lastCheckpoint : null;
         _lastCheckpoint = checkpoint;
-        // Removals are entries too. A log that follows the state's size would leave them no space.
-        var stateBytes = context.Health.IsSpaceCritical ? 0 : replica.View.MeasureBytes();
+        var stateBytes = context.Health.ShouldShrinkLog ? 0 : replica.View.MeasureBytes();
         // A fixed interval can be of any length.
         var isLimited = context.Health.IsStoreShort || context.Health.IsLogFull || context.Configuration.MinCheckpointCost is null;
         return _retention.OldestRetained(wanted, Machine.Applied.Index, stateBytes, fallback, isLimited);

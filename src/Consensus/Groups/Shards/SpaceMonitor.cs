@@ -169,8 +169,10 @@ internal sealed partial class SpaceMonitor(ReplicaTable replicas, ShardTime time
 
     private void UpdateShortage()
     {
+        // Removals are entries too, and need space. Dropped data is still in the log, which only shrinks from its oldest end.
+        var shouldShrinkLog = store.IsSpaceCritical || (store.IsShortOfSpace && store.HasDroppedData);
         // Only a checkpoint drops the entries that were kept for followers, and refused writes cause none.
-        if ((_isRefusing && time.Now >= _nextCheckpoint) || (store.IsSpaceCritical && !health.IsSpaceCritical))
+        if ((_isRefusing && time.Now >= _nextCheckpoint) || (shouldShrinkLog && !health.ShouldShrinkLog))
         {
             _nextCheckpoint = time.Now + CheckpointInterval;
             checkpoints.Request();
@@ -178,6 +180,7 @@ internal sealed partial class SpaceMonitor(ReplicaTable replicas, ShardTime time
 
         if (health.IsCompactionBehind && !store.IsCompactionBehind)
             replicas.ScheduleAll();
+        health.ShouldShrinkLog = shouldShrinkLog;
         health.IsSpaceCritical = store.IsSpaceCritical;
         health.IsCompactionBehind = store.IsCompactionBehind;
     }

@@ -76,6 +76,9 @@ internal sealed class DiskHealth(Action<bool> onLogRefuses, Action onMayLeadChan
     /// <inheritdoc cref="Engine.Store.IStateStore.IsSpaceCritical"/>
     public bool IsSpaceCritical { get; set; }
 
+    /// <summary>True if the log should keep only its minimum for followers, because the store needs the space.</summary>
+    public bool ShouldShrinkLog { get; set; }
+
     /// <inheritdoc cref="Engine.Store.IStateStore.IsCompactionBehind"/>
     public bool IsCompactionBehind { get; set; }
 

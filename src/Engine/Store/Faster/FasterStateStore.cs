@@ -175,6 +175,8 @@ public sealed class FasterStateStore : IStateStore
 
     public bool IsSpaceCritical => _diskSpace.IsCritical;
 
+    public bool HasDroppedData => _diskSpace.HasDroppedData;
+
     public bool IsCompactionBehind => _diskSpace.IsCritical && _compactor.IsBehind;
 
     public bool HasReclaimableSpace =>
@@ -426,6 +428,7 @@ public sealed class FasterStateStore : IStateStore
     /// <summary>Makes all records of a space garbage.</summary>
     internal void DropSpace(StoreSpace space)
     {
+        _diskSpace.OnDropping(LiveBytes);
         _spaces.Remove(space.Incarnation);
         _usage.Remove(space.Usage);
         space.Usage.CopiedIndexBytes += space.Usage.IndexBytes;

@@ -16,6 +16,9 @@ internal sealed class DiskSpaceMonitor(IFileSystem files, string directory, Disk
     private volatile bool _isTight;
     private volatile bool _isShort;
 
+    // Live bytes before a space was dropped on a tight disk; 0 once the store has as many again, or the disk is no longer tight.
+    private long _liveBeforeDrop;
+
     /// <summary>True if garbage should be reclaimed at once: less than about twice the required space is free.</summary>
     public bool IsTight => _isTight;
 
@@ -27,6 +30,9 @@ internal sealed class DiskSpaceMonitor(IFileSystem files, string directory, Disk
 
     /// <summary>True if half of the space is used that was left when the store became short of it. Compaction needs the rest.</summary>
     public bool IsCritical => !reserve.IsHeld || FreeBytes < RequiredBytes / 2;
+
+    /// <inheritdoc cref="IStateStore.HasDroppedData"/>
+    public bool HasDroppedData => _liveBeforeDrop > 0;
 
     /// <summary>Bytes that are free when all stores have written their memory, as last measured. Can be negative.</summary>
     public long FreeBytes { get; private set; } = long.MaxValue;
@@ -46,10 +52,14 @@ internal sealed class DiskSpaceMonitor(IFileSystem files, string directory, Disk
     public DiskRoom GetRoom(long garbage, bool isReclaiming)
     {
         var free = Math.Min(FreeBytes, DiskRoom.MaxBytes);
-        return reserve.IsHeld
+        var room = reserve.IsHeld
             ? new DiskRoom(free - (RequiredBytes / 2), free - Math.Max(0, (RequiredBytes / 2) - reserve.Bytes), garbage, isReclaiming)
             : new DiskRoom(free - reserve.Bytes - Math.Max(reserve.Bytes, RequiredBytes / 2), free - (reserve.Bytes / 2), garbage, isReclaiming);
+        return room with { UntilShort = Math.Min(room.UntilCritical, free - RequiredBytes), IsTight = _isTight };
     }
+
+    /// <summary>Notes that a store with these live bytes drops a space.</summary>
+    public void OnDropping(long liveBytes) => _liveBeforeDrop = Math.Max(_liveBeforeDrop, liveBytes);
 
     /// <summary>Measures the free space.</summary>
     /// <param name="unwritten">Bytes of the log that are in memory only.</param>
@@ -66,8 +76,11 @@ internal sealed class DiskSpaceMonitor(IFileSystem files, string directory, Disk
         _isTight = !reserve.IsHeld || free / 2 < needed + reserve.Bytes;
         BytesForCopies = _isTight ? FreeBytes + (reserve.IsHeld ? reserve.Bytes : 0) - (reserve.Bytes / 8) : FreeBytes;
 
-        // The limit for leaving the state is higher, so that it does not change with every write.
-        _isShort = !reserve.IsHeld || free < (_isShort ? needed + reserve.Bytes / 2 : needed);
+        if (!_isTight || liveBytes >= _liveBeforeDrop)
+            _liveBeforeDrop = 0;
+        // The limit for leaving the state is higher, so that it does not change with every write. But dropped data, such as the copy of a
+        // cancelled move, can only give back the space that it has taken.
+        _isShort = !reserve.IsHeld || free < (_isShort && !HasDroppedData ? needed + reserve.Bytes / 2 : needed);
         if (!_isTight)
             reserve.Resize(free, liveBytes);
     }
