@@ -10,9 +10,11 @@ namespace RaftKv.Tests.Harness;
 /// A node without consensus that has the meta group and some data groups in memory, each with its own log. Operations complete at once.
 /// </summary>
 /// <param name="groups">Number of data groups.</param>
-public sealed class SeparateGroups(int groups) : IOperationExecutor, IDisposable
+/// <param name="historyBytes">Memory of each group for the latest changes.</param>
+public sealed class SeparateGroups(int groups, long historyBytes = 1 << 20) : IOperationExecutor, IDisposable
 {
-    private readonly MemoryExecutor[] _groups = [.. Enumerable.Range(0, groups + 1).Select(group => new MemoryExecutor(group: (uint)group))];
+    private readonly MemoryExecutor[] _groups =
+        [.. Enumerable.Range(0, groups + 1).Select(group => new MemoryExecutor(group: (uint)group, historyBytes: historyBytes))];
 
     /// <summary>
     /// Number of operations after which the requesting node has stopped, so that further ones have no effect; null for never.

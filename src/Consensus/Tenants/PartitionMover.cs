@@ -322,7 +322,6 @@ public sealed class PartitionMover : Operation
         _collections = new SplitCollections(isSelective: _targets.Length > 1 && BeginExportCommand.MarksRenames(result));
         if (transfer.Phase != PartitionPhase.Released)
         {
-            _history.SinceRevision = result.Revision;
             SubmitStep(Step.AskTime);
             return;
         }
@@ -450,20 +449,11 @@ public sealed class PartitionMover : Operation
         SubmitStep(Step.ReadHistory);
     }
 
-    /// <summary>
-    /// Gives each target the latest changes of its keys, if the old group has returned them. Reads more if the
-    /// partition has changed by more during the transfer.
-    /// </summary>
+    /// <summary>Gives each target the latest changes of its keys, if the old group has returned them.</summary>
     private void OnHistory()
     {
         var isKnown = Status == OperationStatus.Completed && new CommandResult(Result.Span).Status == ResultStatus.Ok;
         var history = isKnown ? new CommandResult(Result.Span).Body : [];
-        if (isKnown && _history.TryReadMore(history))
-        {
-            SubmitStep(Step.ReadHistory);
-            return;
-        }
-
         for (var i = 0; i < _targets.Length; i++)
         {
             _targets[i].History.Clear();

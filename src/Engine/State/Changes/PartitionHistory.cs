@@ -151,12 +151,25 @@ internal sealed class PartitionHistory
             ChangedEntries.Write(into, skipped.End, []);
         }
 
-        var first = _chunks.Count;
-        for (var bytes = 0L; first > 0 && (bytes += _chunks[first - 1].Bytes.Length) <= maxBytes;)
-            first--;
+        var (first, excess) = (_chunks.Count, -(long)maxBytes);
+        while (first > 0 && excess < 0)
+            excess += _chunks[--first].Bytes.Length;
+        var since = first == 0 ? Since : _chunks[first - 1].Last;
         for (var i = first; i < _chunks.Count; i++)
-            into.Write(_chunks[i].Bytes.Span);
-        return first == 0 ? Since : _chunks[first - 1].Last;
+        {
+            // Only the oldest chunk can have entries that do not fit.
+            var bytes = _chunks[i].Bytes.Span;
+            for (var entries = new ChangedEntries(bytes); excess > 0 && entries.MoveNext(); since = entries.Revision)
+            {
+                var size = ChangedEntries.HeadSize + entries.Changes.Length;
+                bytes = bytes[size..];
+                excess -= size;
+            }
+
+            into.Write(bytes);
+        }
+
+        return since;
     }
 
     /// <summary>

@@ -20,7 +20,7 @@ public sealed class PartitionMoverTests : IDisposable
 {
     private const uint Partition = 7;
 
-    private readonly SeparateGroups _groups = new(2);
+    private readonly SeparateGroups _groups = new(2, historyBytes: 32 << 20);
 
     public PartitionMoverTests()
     {
@@ -369,6 +369,23 @@ public sealed class PartitionMoverTests : IDisposable
         };
         Assert.Equal(MoveOutcome.Moved, slow.Move());
         Assert.Equal(7, Watch(2, position)?.Count);
+    }
+
+    /// <summary>The history has 8 MB from before the move. A large value shares its piece of the history with the small ones behind it.</summary>
+    [Theory]
+    [InlineData(4_000)]
+    [InlineData(2_200_000)]
+    public void A_move_keeps_the_latest_four_mebibytes_of_changes(int oldBytes)
+    {
+        var oldest = Do(static into => PutCommand.Encode(into, "k"u8, "heard"u8)).Revision;
+        var position = 0UL;
+        for (var bytes = 0; bytes < 4_000_000; bytes += oldBytes)
+            position = Do(into => PutCommand.Encode(into, "k"u8, new byte[oldBytes])).Revision;
+        for (var i = 0; i < 1_035; i++)
+            Do(static into => PutCommand.Encode(into, "k"u8, new byte[4_000]));
+        Assert.Equal(MoveOutcome.Moved, new SlowHistory(_groups).Move());
+        Assert.Equal(1_035, Watch(2, position)?.Count);
+        Assert.Null(Watch(2, oldest));
     }
 
     public void Dispose() => _groups.Dispose();
