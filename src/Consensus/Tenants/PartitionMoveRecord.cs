@@ -69,6 +69,9 @@ public sealed record PartitionMoveRecord(string Tenant, uint Owner, uint Partiti
             Leftovers = [.. earlier.Leftovers.Append(earlier.Source).Concat(earlier.Targets).Except([Source, .. Targets])],
         };
 
+    /// <summary>Returns the record that asks the old group to keep the partition.</summary>
+    public PartitionMoveRecord Cancel(TenantRecord tenant) => this with { IsCancelled = true, CancelledPartitionCount = tenant.TargetPartitionCount };
+
     /// <summary>Returns the record after the group has confirmed that the partition stays.</summary>
     public PartitionMoveRecord StayingAtSource() => this with
     {

@@ -78,8 +78,8 @@ public sealed class PartitionMover : Operation
 
     private const long StepTime = 5_000_000_000, RetryAfter = 20_000_000, LongestPause = 1_000_000_000;
 
-    /// <summary>Nanoseconds between two attempts for which a node has no memory: the first pause, which doubles up to the longest.</summary>
-    private const long FirstMemoryPause = 10_000_000_000, LongestMemoryPause = 600_000_000_000;
+    /// <summary>Nanoseconds between two attempts for which a node has no room: the first pause, which doubles up to the longest.</summary>
+    private const long FirstShortagePause = 10_000_000_000, LongestShortagePause = 600_000_000_000;
 
     private readonly IOperationExecutor _executor;
     private readonly PartitionMoveRecord _move;
@@ -107,9 +107,15 @@ public sealed class PartitionMover : Operation
     // Time at which the next page of the first copy may be read.
     private long _nextReadAt;
 
-    // Time before which no records are sent, because a node had no memory for them, and the length of the next such pause.
+    // Time before which no records are sent, because a node had no memory or disk space for them, and the length of the next such pause.
     private long _pausedUntil = long.MinValue;
-    private long _memoryPause = FirstMemoryPause;
+    private long _shortagePause = FirstShortagePause;
+    private volatile Refusal? _shortage;
+
+    // Bytes that the present transfer has sent in its first copy, and as changes.
+    private long _copiedBytes;
+    private long _changedBytes;
+    private long _progress;
 
     // The partition is released when at most this many bytes have changed since the latest round.
     private uint _releaseBytes;
@@ -124,6 +130,7 @@ public sealed class PartitionMover : Operation
     // Next step after the measurement of the log times.
     private Step _afterTimes;
     private ulong _lastRevision;
+    private bool _isReleased;
     private bool _isStopped;
 
     // Id of the thread that is inside Submit.
@@ -179,7 +186,19 @@ public sealed class PartitionMover : Operation
     public long SentBytes => Interlocked.Read(ref _sentBytes);
 
     /// <summary>
-    /// Group that the move waits for, because it did not answer or has no memory; 0 if there is none.
+    /// Grows while the move comes closer to its end. Records that a new transfer sends again do not count. Changes count until they are as large
+    /// as the copy: after that, the move only follows its clients' writes. Thread-safe.
+    /// </summary>
+    public long Progress => Interlocked.Read(ref _progress);
+
+    /// <summary>True if the old group is known to have released the partition. The move can then only be completed. Thread-safe.</summary>
+    public bool IsReleased => Volatile.Read(ref _isReleased);
+
+    /// <summary>The latest refusal of records for lack of memory or disk space; null if there was none. Thread-safe.</summary>
+    public Refusal? Shortage => _shortage;
+
+    /// <summary>
+    /// Group that the move waits for, because it did not answer or has no room; 0 if there is none.
     /// <see cref="uint.MaxValue"/> if a transaction holds a key of the partition: that does not affect other partitions of the group. Thread-safe.
     /// </summary>
     public uint UnresponsiveGroup => Volatile.Read(ref _unresponsiveGroup);
@@ -214,9 +233,9 @@ public sealed class PartitionMover : Operation
             return;
         }
 
-        if (IsRefusedAs(RefusalKind.NoMemory))
+        if (IsRefusedAs(RefusalKind.NoMemory) || (IsRefusedAs(RefusalKind.DiskFull) && _step is Step.WriteRecords or Step.WriteChanges))
         {
-            PauseForMemory();
+            PauseForShortage();
             return;
         }
 
@@ -249,12 +268,13 @@ public sealed class PartitionMover : Operation
             End(result.Status == ResultStatus.Moved && _step is Step.BeginExport or Step.Activate ? MoveOutcome.NotHeld : MoveOutcome.Interrupted);
     }
 
-    /// <summary>Begins a new transfer, which drops the records that were sent. Otherwise they would keep the node short of memory.</summary>
-    private void PauseForMemory()
+    /// <summary>Begins a new transfer, which drops the records that were sent. Otherwise they would keep the node short of room.</summary>
+    private void PauseForShortage()
     {
+        _shortage = Refusal;
         Volatile.Write(ref _unresponsiveGroup, Route.Group);
-        _pausedUntil = _executor.Now + _memoryPause;
-        _memoryPause = Math.Min(2 * _memoryPause, LongestMemoryPause);
+        _pausedUntil = _executor.Now + _shortagePause;
+        _shortagePause = Math.Min(2 * _shortagePause, LongestShortagePause);
         SubmitStep(Step.BeginExport);
     }
 
@@ -319,6 +339,7 @@ public sealed class PartitionMover : Operation
     {
         Invariant.That(BeginExportCommand.TryReadResult(result, out _, out var transfer), "the result of BeginExport cannot be read");
         (_transferNumber, _part, _last, _rounds, _targetIndex) = (transfer.Number, 0, null, 0, 0);
+        (_copiedBytes, _changedBytes) = (0, 0);
         _collections = new SplitCollections(isSelective: _targets.Length > 1 && BeginExportCommand.MarksRenames(result));
         if (transfer.Phase != PartitionPhase.Released)
         {
@@ -432,6 +453,11 @@ public sealed class PartitionMover : Operation
         }
 
         Interlocked.Add(ref _sentBytes, page.Records.Length);
+        if (writeStep == Step.WriteRecords)
+            _copiedBytes += page.Records.Length;
+        else
+            _changedBytes += page.Records.Length;
+        Interlocked.Exchange(ref _progress, Math.Max(_progress, _copiedBytes + Math.Min(_changedBytes, _copiedBytes)));
         _part++;
         DistributeRecords(page.Records);
         SubmitStep(writeStep);
@@ -440,6 +466,7 @@ public sealed class PartitionMover : Operation
     private void OnReleased(in CommandResult result)
     {
         _lastRevision = result.Revision;
+        Volatile.Write(ref _isReleased, true);
         _history.Begin(_executor.Now);
         var reader = new ByteReader(result.Body);
         Invariant.That(PartitionQuota.TryRead(ref reader, out _) && reader.TryReadBytes(out _),

@@ -84,6 +84,9 @@ public sealed record TenantRecord : CatalogueObject
     /// </summary>
     public IReadOnlyList<string> TokenHashes { get; init; } = [];
 
+    /// <summary>True if an operator has pinned a partition. The cluster then neither splits the tenant nor moves its databases.</summary>
+    internal bool HasPin => Partitions.Any(p => p.IsPinned);
+
     /// <summary>Returns the default tenant as it is without a record in the catalogue.</summary>
     public static TenantRecord CreateDefault() =>
         new() { Id = 0, InitialPartitionCount = 1, Partitions = [new TenantPartition(0, PartitionRoute.Default.Group)] };

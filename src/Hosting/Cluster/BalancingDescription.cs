@@ -20,7 +20,7 @@ public sealed class BalancingDescription
     public string? Command { get; init; }
 }
 
-/// <summary>A move or a split that the cluster has begun by itself.</summary>
+/// <summary>A move or a split that the cluster has begun or taken back by itself.</summary>
 public sealed class BalancingAction
 {
     /// <summary>Time of its beginning.</summary>

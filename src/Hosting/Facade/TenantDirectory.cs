@@ -121,14 +121,15 @@ public sealed partial class TenantDirectory
     /// </summary>
     /// <remarks>
     /// Requests for the partition wait for some milliseconds at the end. A partition that moves can be sent to another
-    /// group. Name its present group to take back a move or a split that waits for a group without a leader.
+    /// group. Name its present group to take back a move or a split that waits for a group without a leader. While a
+    /// partition of a tenant is pinned, the tenant's Redis databases stay in their groups too.
     /// </remarks>
     /// <inheritdoc cref="BeginMoveAsync"/>
     public Task MoveAsync(string name, int partition, uint? group, CancellationToken cancellationToken = default) =>
         _operations.MoveAsync(name, partition, group, cancellationToken);
 
     /// <summary>Starts to move a partition. <see cref="ListMovesAsync"/> returns the progress. See <see cref="MoveAsync"/>.</summary>
-    /// <param name="name">Name of the tenant.</param>
+    /// <param name="name">Name of the tenant, or of one of its Redis databases as <see cref="ListMovesAsync"/> returns it.</param>
     /// <param name="partition">Index of the partition in the tenant, from 0.</param>
     /// <param name="group">Number of the new group; null for the group that the ring names.</param>
     /// <param name="dryRun">True to return the move without starting it.</param>

@@ -351,12 +351,18 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         ];
     }
 
+    private IKeeper[] CreatePartitionKeepers()
+    {
+        var partitions = new PartitionKeeper(_node.Tenants.Moves, _node.Tenants.Splits, Runtime, Runtime.LongestCommand, _stopping);
+        var watchdog = new MoveWatchdog(_node.Tenants, partitions, _loadReports, Runtime, _node.Options.Balancing, _logger);
+        return [partitions, watchdog, new BalanceKeeper(_node.Tenants, _loadReports, watchdog, Runtime, _node.Options.Balancing, _logger)];
+    }
+
     /// <summary>Creates the keepers for one leadership of the meta group.</summary>
     private IKeeper[] CreateLeaderKeepers() =>
     [
         new CatalogueKeeper(_node.Tenants.Administration),
-        new PartitionKeeper(_node.Tenants.Moves, _node.Tenants.Splits, Runtime, Runtime.LongestCommand, _stopping),
-        new BalanceKeeper(_node.Tenants, _loadReports, Runtime, _node.Options.Balancing, _logger),
+        .. CreatePartitionKeepers(),
         new AbsentMemberKeeper(_node.Members, _absences, Open, _node.Options.ReplaceLostNodesAfter),
         new DatabaseQuotas(_node.Tenants.Databases),
         new RestoreKeeper(_node.Catalogue, new RestoreParts(_node.Tenants).Records),

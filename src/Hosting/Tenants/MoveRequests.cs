@@ -45,7 +45,7 @@ internal sealed class MoveRequests(Catalogue catalogue, TenantPartitions partiti
 
     private async Task<PartitionMoveRecord> BeginAsync(string name, int partition, uint? group, bool dryRun, CancellationToken cancellationToken)
     {
-        if (TenantRules.CheckName(name) == TenantRecord.Default)
+        if (TenantRules.CheckTenantOrDatabase(name) == TenantRecord.Default)
             throw new ArgumentException(
                 $"The default tenant's keys are in group {catalogue.Executor.DefaultRoute.Group}, and stay there.", nameof(name));
         var key = TenantRecord.KeyOf(name);
@@ -96,7 +96,7 @@ internal sealed class MoveRequests(Catalogue catalogue, TenantPartitions partiti
             takesBack = isUnderWay && to == found.Group;
             var goesThere = isUnderWay && !earlier!.IsCancelled && earlier.To == to && earlier.Halves.Count == 0;
             var move = goesThere ? earlier!
-                : takesBack ? earlier! with { IsCancelled = true, CancelledPartitionCount = record.TargetPartitionCount }
+                : takesBack ? earlier!.Cancel(record)
                 : new PartitionMoveRecord(name, record.Id, found.Number, partition, found.Group, to)
                 {
                     // The group can be without a leader. A move under way can still get another target.
@@ -104,7 +104,7 @@ internal sealed class MoveRequests(Catalogue catalogue, TenantPartitions partiti
                 }.Replacing(earlier);
             // A move by the ring does not pin the partition. A request for the same group pins it.
             var isPinned = group is not null;
-            if (dryRun || (goesThere && found.IsPinned == isPinned))
+            if (dryRun || (goesThere && found.IsPinned == isPinned && !found.IsPlaced))
                 return takesBack ? move.StayingAtSource() : move;
             var lastRestore = await catalogue.CheckNotRestoredAsync(name, cancellationToken).ConfigureAwait(false);
             update.Require(key, revision).Require(moveKey, noted)

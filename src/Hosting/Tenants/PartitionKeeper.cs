@@ -41,6 +41,10 @@ internal sealed class PartitionKeeper(
     // Ring for which no partition has to move, except for partitions that wait for unresponsive groups.
     private HashRing? _balancedRing;
     private HashSet<uint> _unresponsiveGroups = [];
+    private volatile ActiveMove[] _active = [];
+
+    /// <summary>Returns the latest mover of a partition whose move this node runs; null if there is none. Thread-safe.</summary>
+    public PartitionMover? FindMover(uint partition) => Array.Find(_active, m => m.Record.Partition == partition)?.Mover;
 
     public bool IsDue(KeeperRound round) => round.HasCatalogueChanged || moves.Ring != _balancedRing;
 
@@ -92,6 +96,7 @@ internal sealed class PartitionKeeper(
                 underWay.Add(new ActiveMove(move, moving => MoveAsync(moving, leadership)));
         }
 
+        _active = [.. underWay];
         if (HasRoom(underWay) && await BeginMovesAsync(recorded, leadership).ConfigureAwait(false))
             return false;
         if (underWay.Count > 0)
@@ -170,6 +175,7 @@ internal sealed class PartitionKeeper(
     {
         var ended = new TaskCompletionSource<MoveOutcome>(TaskCreationOptions.RunContinuationsAsynchronously);
         var mover = new PartitionMover(executor, move, order, longestCommand, (_, outcome) => ended.TrySetResult(outcome));
+        moving.Mover = mover;
         mover.Start();
         // The loop below can wait for the catalogue for seconds, while the next leader runs the move.
         using var stop = leadership.Register(mover.Stop);
@@ -213,6 +219,7 @@ internal sealed class PartitionKeeper(
         private volatile PartitionMoveRecord _record;
         private volatile uint _unresponsiveGroup;
         private volatile bool _isLong;
+        private volatile PartitionMover? _mover;
 
         public ActiveMove(PartitionMoveRecord record, Func<ActiveMove, Task> move)
         {
@@ -224,6 +231,13 @@ internal sealed class PartitionKeeper(
         public PartitionMoveRecord Record => _record;
 
         public Task Task { get; }
+
+        /// <summary>Mover of the latest attempt; null before the first one.</summary>
+        public PartitionMover? Mover
+        {
+            get => _mover;
+            set => _mover = value;
+        }
 
         /// <summary>Group that does not answer the move; 0 if there is none. See <see cref="PartitionMover.UnresponsiveGroup"/>.</summary>
         public uint UnresponsiveGroup
@@ -243,7 +257,7 @@ internal sealed class PartitionKeeper(
         {
             // A new move does not wait for a group that only has old data of the partition.
             if (_record.IsDone && !now.IsDone)
-                UnresponsiveGroup = 0;
+                (UnresponsiveGroup, Mover) = (0, null);
             _record = now;
         }
     }

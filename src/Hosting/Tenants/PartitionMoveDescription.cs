@@ -1,7 +1,7 @@
 namespace RaftKv.Hosting.Tenants;
 
 /// <summary>A partition that moves, would move, or is being divided.</summary>
-/// <param name="Tenant">Name of the tenant.</param>
+/// <param name="Tenant">Name of the tenant, or <c>TENANT:ID:NUMBER</c> for one of its Redis databases.</param>
 /// <param name="Partition">Index of the partition in the tenant, from 0.</param>
 /// <param name="From">Group that holds the partition.</param>
 /// <param name="To">Group that gets the partition, or the first half of a divided one.</param>

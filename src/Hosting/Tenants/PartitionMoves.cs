@@ -70,13 +70,18 @@ internal sealed class PartitionMoves(Catalogue catalogue, GroupRequests requests
     public async IAsyncEnumerable<PartitionMoveRecord> FindDisplacedAsync(
         HashRing ring, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
+        // A tenant is listed before its databases, whose names begin with its own.
+        var pinned = new HashSet<uint>();
         await foreach (var entry in catalogue.ListTenantsAsync(cancellationToken).ConfigureAwait(false))
         {
             var record = entry.Record;
+            if (record.HasPin)
+                pinned.Add(record.Id);
+            var isOwnerPinned = TenantDatabase.IsName(entry.Name) && pinned.Contains(TenantDatabase.OwnerOf(entry.Name));
             for (var i = 0; i < record.Partitions.Count; i++)
             {
                 var partition = record.Partitions[i];
-                if (FollowsRing(partition, ring) && ring.GroupOf(partition.Number) is var to && to != partition.Group
+                if (FollowsRing(partition, isOwnerPinned, ring) && ring.GroupOf(partition.Number) is var to && to != partition.Group
                     && !requests.IsGivenUp(partition.Group))
                     yield return new PartitionMoveRecord(
                         entry.Name, record.Id, partition.Number, i, partition.Group, to);
@@ -107,7 +112,9 @@ internal sealed class PartitionMoves(Catalogue catalogue, GroupRequests requests
         var (ring, groups) = await partitions.CurrentRingAsync(cancellationToken).ConfigureAwait(false);
         var (index, moveKey) = (record.IndexOf(move.Partition), PartitionMoveRecord.KeyOf(move.Partition));
         var partition = record.Partitions[index];
-        if (!ring.Groups.Any(g => g.Group == move.To) || (isPlaced ? partition.IsPinned : !FollowsRing(partition, ring)))
+        var isOwnerPinned = await IsOwnerPinnedAsync(move.Tenant, update, cancellationToken).ConfigureAwait(false);
+        if (!ring.Groups.Any(g => g.Group == move.To)
+            || (isPlaced ? partition.IsPinned || isOwnerPinned : !FollowsRing(partition, isOwnerPinned, ring)))
             return false;
         var (earlier, noted) = await catalogue.FindMoveAsync(moveKey, cancellationToken).ConfigureAwait(false);
         if (earlier is { IsDone: false })
@@ -285,12 +292,22 @@ internal sealed class PartitionMoves(Catalogue catalogue, GroupRequests requests
         };
 
     /// <summary>False if an operator or the cluster has chosen a partition's group. A group that leaves the ring loses these too.</summary>
-    private static bool FollowsRing(TenantPartition partition, HashRing ring) =>
-        !(partition.IsPinned || partition.IsPlaced) || ring.Groups.All(g => g.Group != partition.Group);
+    private static bool FollowsRing(TenantPartition partition, bool isOwnerPinned, HashRing ring) =>
+        !(partition.IsPinned || isOwnerPinned || partition.IsPlaced) || ring.Groups.All(g => g.Group != partition.Group);
 
     /// <summary>True if the catalogue still assigns the partition to the group that it is leaving.</summary>
     private static bool IsAtSource(TenantRecord record, PartitionMoveRecord move) =>
         record.Partitions.Any(p => p.Route == move.Source);
+
+    /// <summary>True if a name is that of a database whose tenant is pinned. Makes an update depend on the answer.</summary>
+    private async Task<bool> IsOwnerPinnedAsync(string name, CatalogueUpdate update, CancellationToken cancellationToken)
+    {
+        if (!TenantDatabase.IsName(name)
+            || await catalogue.ReadTenantAsync(TenantDatabase.TenantOf(name), cancellationToken).ConfigureAwait(false) is not { } owner)
+            return false;
+        update.Require(owner.Key, owner.Revision);
+        return owner.Record.HasPin && owner.Record.Id == TenantDatabase.OwnerOf(name);
+    }
 
     /// <summary>True if a new group of the move is given up, and the old group still serves the partition.</summary>
     private async Task<bool> CanAvoidLostTargetAsync(PartitionMoveRecord move, CancellationToken cancellationToken) =>

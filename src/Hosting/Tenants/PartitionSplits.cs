@@ -53,8 +53,8 @@ internal sealed class PartitionSplits(Catalogue catalogue, TenantClients clients
         await clients.OpenRecord(name).FindSeparableGuardAsync(cancellationToken).ConfigureAwait(false) is not null;
 
     /// <summary>True if an operator has lowered the maximum or pinned a partition since the cluster has decided to split.</summary>
-    private static bool IsOverruled(TenantRecord record) =>
-        record.IsTargetAutomatic && (record.MaxPartitionCount < record.TargetPartitionCount || record.Partitions.Any(p => p.IsPinned));
+    public static bool IsOverruled(TenantRecord record) =>
+        record.IsTargetAutomatic && (record.MaxPartitionCount < record.TargetPartitionCount || record.HasPin);
 
     private async Task<bool> TryBeginSplitAsync(
         ReadOnlyMemory<byte> note, string name, IReadOnlyCollection<PartitionMoveRecord> underWay, CancellationToken cancellationToken)

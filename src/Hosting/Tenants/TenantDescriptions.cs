@@ -47,7 +47,7 @@ internal sealed class TenantDescriptions(Catalogue catalogue, GroupRequests requ
 
     /// <summary>Returns a tenant's partitions in their order. An index changes when a partition before it is split. Numbers never change.</summary>
     public async Task<IReadOnlyList<TenantPartition>> ListPartitionsAsync(string name, CancellationToken cancellationToken) =>
-        (await catalogue.GetTenantAsync(TenantRules.CheckName(name), cancellationToken).ConfigureAwait(false)).Record.Partitions;
+        (await catalogue.GetTenantAsync(TenantRules.CheckTenantOrDatabase(name), cancellationToken).ConfigureAwait(false)).Record.Partitions;
 
     /// <summary>
     /// Returns the usage of the tenants in some groups, from this node's replicas. If each node asks for the groups that it leads, their

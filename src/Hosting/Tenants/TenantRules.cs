@@ -1,3 +1,4 @@
+using System.Globalization;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 
@@ -8,6 +9,15 @@ internal static class TenantRules
 {
     public static string CheckName(string name) =>
         RaftKvOptions.IsName(name) ? name : throw BadInput.Create($"A tenant's name has {RaftKvOptions.NameRule}.", nameof(name));
+
+    /// <summary>True for the name of a tenant, and for that of a database in the catalogue: <see cref="TenantDatabase.NameOf"/>.</summary>
+    public static bool IsTenantOrDatabase(string? name) => name?.Split(':') is [var tenant, var owner, var number]
+        ? RaftKvOptions.IsName(tenant) && uint.TryParse(owner, NumberStyles.None, CultureInfo.InvariantCulture, out _)
+            && int.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out var database) && database is > 0 and < TenantDatabase.Count
+        : RaftKvOptions.IsName(name);
+
+    /// <summary>Returns the name if it can be that of a tenant or a database, as the list of moves has it.</summary>
+    public static string CheckTenantOrDatabase(string name) => IsTenantOrDatabase(name) ? name : CheckName(name);
 
     /// <summary>Returns the name if a tenant with this name can be created and dropped.</summary>
     /// <exception cref="ArgumentException">The name is not allowed, or is that of the default tenant.</exception>

@@ -113,6 +113,9 @@ internal sealed class LoadModel
         }
     }
 
+    /// <summary>Makes a tenant rest, as after a move or split that was taken back.</summary>
+    public void Rest(Tenant tenant) => _movedAt[tenant.Record.Partitions[0].Number] = _minute;
+
     private bool Step()
     {
         var resting = _movedAt.Where(moved => _minute - moved.Value < 15).Select(moved => moved.Key).ToHashSet();

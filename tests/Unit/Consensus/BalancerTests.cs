@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Consensus.Tenants.Balancing;
 using RaftKv.Tests.Harness.Placement;
 using Xunit;
@@ -66,21 +67,61 @@ public sealed class BalancerTests
     [Fact]
     public void Large_tenants_move_when_the_second_copy_fits()
     {
+        var model = new LoadModel(seed: 1, groups: 4, nodes: 6) { Noise = 0, RoomOf = _ => GiB };
+        for (var i = 0; i < 4; i++)
+            model.Add(0, GiB, group: 2);
+        Assert.Equal(0, model.Pass(10));
+        Assert.Matches(@"^node n\d is larger than the others, but node n\d has no room for a second copy of tenant t0$", model.Wait!.Text);
+        Assert.True(model.Wait.NeedsAttention);
+        model.RoomOf = _ => 100 * GiB;
+        Assert.InRange(model.Pass(30), 1, 3);
+        Assert.Null(model.Wait);
+        Assert.Matches(@"because node n\d has [\d.]+ times its share of the data$", model.Steps[0].Text);
+    }
+
+    [Fact]
+    public void Nothing_moves_for_its_size_while_each_node_has_each_group()
+    {
         _model.Add(0, GiB, group: 2);
         _model.Add(0, GiB, group: 2);
-        _model.RoomOf = node => node == 3 ? GiB : 100 * GiB;
-        Assert.Equal(0, _model.Pass(10));
-        Assert.Equal(new("group 2 is larger than the others, but node n3 has no room for a second copy of tenant t0", true), _model.Wait);
-        _model.RoomOf = _ => 100 * GiB;
-        Assert.Equal((1, null), (_model.Pass(10), _model.Wait));
-        Assert.EndsWith("times its share of the data", _model.Steps[0].Text, StringComparison.Ordinal);
+        Assert.Equal((0, null), (_model.Pass(60), _model.Wait));
+    }
+
+    [Fact]
+    public void Not_even_an_empty_tenant_moves_to_a_node_with_a_tight_disk()
+    {
+        _model.Add(4_000, group: 2);
+        _model.Add(4_000, group: 2);
+        _model.RoomOf = node => node == 3 ? 0 : GiB;
+        Assert.Equal(0, _model.Pass(30));
+        Assert.Contains("node n3 has no room", _model.Wait!.Text, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_pin_covers_the_databases_of_its_tenant()
+    {
+        var owner = _model.Add(4_000, group: 2);
+        owner.Pin();
+        var record = _model.Add(4_000, group: 2).Record;
+        _model.Tenants[1] = new(TenantDatabase.NameOf(owner.Name, owner.Record.Id, 4), record) { Rate = 4_000 };
+        Assert.Equal(0, _model.Pass(30));
+    }
+
+    [Fact]
+    public void A_tenant_whose_split_was_taken_back_rests()
+    {
+        var tenant = AddSplittable(50_000);
+        _model.Busy = 0.9;
+        _model.Rest(tenant);
+        Assert.Equal(0, _model.Pass(14));
+        Assert.Equal(1, _model.Pass(2));
     }
 
     [Fact]
     public void The_moves_between_two_reports_share_the_room()
     {
         for (var i = 0; i < 4; i++)
-            _model.Add(0, GiB, group: 2);
+            _model.Add(4_000, GiB, group: 2);
         _model.RoomOf = _ => 5 * GiB / 2;
         Assert.Equal(1, _model.Pass(5));
     }

@@ -39,7 +39,7 @@ public sealed class BalanceKeeperTests
     [Fact]
     public async Task A_large_tenant_moves_only_when_all_nodes_are_there_and_leaves_a_group_that_loses_its_weight()
     {
-        await using var cluster = await StartAsync();
+        await using var cluster = await StartAsync(nodes: 6);
         var node = cluster.Nodes[0].Node;
         var group = await CreateNeighboursAsync(node);
         await cluster.Nodes[2].KillAsync();
@@ -60,7 +60,7 @@ public sealed class BalanceKeeperTests
     public async Task One_node_with_manual_placement_stops_all_moves()
     {
         var count = 0;
-        await using var cluster = await StartAsync(o => o.ManualPlacement = ++count == 2);
+        await using var cluster = await StartAsync(o => o.ManualPlacement = ++count == 2, nodes: 6);
         var node = cluster.Nodes[0].Node;
         var group = await CreateNeighboursAsync(node);
         await FillAsync(node, "pinned", "free");
@@ -179,11 +179,12 @@ public sealed class BalanceKeeperTests
             ClusterSummary.Of(cluster, new("n1", true, null, [])).Problems.Select(problem => problem.Text.Split('.')[0]);
     }
 
-    private static Task<RaftKv.Testing.TestCluster> StartAsync(Action<RaftKvOptions>? configure = null) => PatientCluster.StartAsync(3, options =>
-    {
-        (options.Groups, options.Balancing) = (4, Small);
-        configure?.Invoke(options);
-    });
+    private static Task<RaftKv.Testing.TestCluster> StartAsync(Action<RaftKvOptions>? configure = null, int nodes = 3) =>
+        PatientCluster.StartAsync(nodes, options =>
+        {
+            (options.Groups, options.Balancing) = (4, Small);
+            configure?.Invoke(options);
+        });
 
     /// <summary>Creates the tenants "free" and "pinned" in one group, and returns it.</summary>
     private static async Task<uint> CreateNeighboursAsync(RaftKvNode node)

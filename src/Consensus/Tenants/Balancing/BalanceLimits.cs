@@ -21,6 +21,9 @@ internal sealed record BalanceLimits
     /// <summary>Minimum time between the beginnings of two moves.</summary>
     public TimeSpan Pace => Interval / 6;
 
-    /// <summary>Time for which a partition stays in its group after an automatic move.</summary>
+    /// <summary>Time for which a partition is left alone after an automatic move, or after a move or split that was taken back.</summary>
     public TimeSpan Rest => 15 * Interval;
+
+    /// <summary>Time without progress after which the cluster takes back a move or split of its own.</summary>
+    public TimeSpan Stall => 15 * Interval;
 }

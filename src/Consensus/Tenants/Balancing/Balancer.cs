@@ -34,6 +34,9 @@ internal sealed class Balancer(BalanceLimits limits, Func<ulong, string> nameOf)
         _overloadedSamples++;
     }
 
+    /// <summary>Takes the room from the nodes that have lost some since the last call of <see cref="Add"/>.</summary>
+    public void LimitRooms(List<LoadReport> reports) => reports.ForEach(_rooms.Limit);
+
     /// <summary>Drops the measurements, because the cluster has changed.</summary>
     /// <remarks>The next plan is thorough: an overload just below the tolerance could otherwise begin moves hours later.</remarks>
     public void Forget()
@@ -61,7 +64,7 @@ internal sealed class Balancer(BalanceLimits limits, Func<ulong, string> nameOf)
 
     /// <summary>Returns the next step; null if the cluster is in balance. Call it while no partition moves.</summary>
     /// <param name="tenants">All tenants and databases, except the default tenant.</param>
-    /// <param name="resting">Partitions that have moved a short time ago.</param>
+    /// <param name="resting">Partitions that have moved a short time ago, or whose move or split was taken back.</param>
     /// <param name="guarded">Ids of the tenants whose guards are known to forbid a split.</param>
     public BalanceStep? Next(
         GroupMap map, IEnumerable<(string Name, TenantRecord Record)> tenants, IReadOnlySet<uint> resting, IReadOnlySet<uint>? guarded = null)
@@ -79,7 +82,7 @@ internal sealed class Balancer(BalanceLimits limits, Func<ulong, string> nameOf)
         _isRelieving = relief is not null;
         if (relief is not null)
             return relief;
-        var splits = new SplitPlanner(layout, _shards, guarded ?? new HashSet<uint>(), limits).Plan().ToList();
+        var splits = new SplitPlanner(layout, _shards, resting, guarded ?? new HashSet<uint>(), limits).Plan().ToList();
         var isCalm = _samplesSinceMove >= LoadHistory.Length;
         if (splits.Find(step => step is PlannedSplit) is { } split)
             return isCalm ? split : null;

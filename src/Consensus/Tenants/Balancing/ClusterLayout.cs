@@ -10,7 +10,13 @@ internal sealed record LoadedPartition(string Tenant, TenantRecord Record, int I
 
     public uint Group => Partition.Group;
 
-    public string Name => Record.Partitions.Count == 1 ? $"tenant {Tenant}" : $"partition {Index} of tenant {Tenant}";
+    /// <summary>True if an operator has pinned the partition, or the tenant of its database.</summary>
+    public bool IsPinned { get => field || Partition.IsPinned; init; }
+
+    public string Name => NameOf(Tenant, Record, Index);
+
+    public static string NameOf(string tenant, TenantRecord record, int index) =>
+        record.Partitions.Count == 1 ? $"tenant {tenant}" : $"partition {index} of tenant {tenant}";
 }
 
 /// <summary>Where the partitions are, what they cost, and how much room the nodes have. The input of one plan.</summary>
@@ -29,11 +35,15 @@ internal sealed class ClusterLayout
         (Map, _rooms, NameOf) = (map, rooms, nameOf);
         Groups = [.. map.Groups.Where(g => g.Weight > 0).Select(g => new WeightedGroup(g.Number, g.Weight))];
         _allGroups = [.. Groups.Select(g => g.Group)];
+        var all = tenants.ToList();
+        var pinned = all.Where(t => t.Record.HasPin).Select(t => t.Record.Id).ToHashSet();
         // The ring moves the partitions of a group without a weight.
         Partitions =
         [
-            .. tenants.SelectMany(t => t.Record.Partitions.Select((p, i) => new LoadedPartition(t.Name, t.Record, i, history.LoadOf(p.Number))))
-                .Where(p => map.Find(p.Group) is { Weight: > 0 }),
+            .. all.SelectMany(t => t.Record.Partitions.Select((p, i) => new LoadedPartition(t.Name, t.Record, i, history.LoadOf(p.Number))
+            {
+                IsPinned = TenantDatabase.IsName(t.Name) && pinned.Contains(TenantDatabase.OwnerOf(t.Name)),
+            })).Where(p => map.Find(p.Group) is { Weight: > 0 }),
         ];
         Meters = new(map, Partitions.Select(p => (p.Group, p.Load)).Append((map.DefaultRoute.Group, history.LoadOf(0))), limits, nameOf);
     }

@@ -11,6 +11,9 @@ internal sealed class Meter(string name, bool isSize, double importance)
 
     public bool IsSize => isSize;
 
+    /// <summary>False if its overload alone is no reason for a move.</summary>
+    public bool CanCauseMove { get; init; } = true;
+
     public double Load { get; private set; }
 
     /// <summary>The load that it would have in an even cluster, and at least that of a quiet and small one.</summary>
@@ -56,13 +59,13 @@ internal sealed class LoadMeters
     public LoadMeters(GroupMap map, IEnumerable<(uint Group, PartitionLoad Load)> loads, BalanceLimits limits, Func<ulong, string> nameOf)
     {
         var weighted = map.Groups.Where(g => g.Weight > 0).ToList();
-        var nodes = weighted.SelectMany(g => g.Replicas).Distinct().ToDictionary(node => node, node => CreatePair($"node {nameOf(node)}", 1));
+        var nodes = weighted.SelectMany(g => g.Replicas).Distinct().ToDictionary(node => node, node => CreateForNode($"node {nameOf(node)}"));
         foreach (var group in map.Groups)
         {
             var leader = map.PreferredLeaderOf(group.Number);
             _uses[group.Number] =
             [
-                .. CreatePair($"group {group.Number}", GroupImportance).Select(meter => new MeterUse(meter, IsLeader: true)),
+                .. CreateForGroup($"group {group.Number}").Select(meter => new MeterUse(meter, IsLeader: true)),
                 .. group.Replicas.SelectMany(node => nodes.GetValueOrDefault(node, []), (node, meter) => new MeterUse(meter, node == leader)),
             ];
         }
@@ -100,5 +103,9 @@ internal sealed class LoadMeters
 
     public Meter SizeOf(uint group) => _uses[group][1].Meter;
 
-    private static Meter[] CreatePair(string name, double importance) => [new(name, isSize: false, importance), new(name, isSize: true, importance)];
+    private static Meter[] CreateForNode(string name) => [new(name, isSize: false, 1), new(name, isSize: true, 1)];
+
+    // Data takes the room of nodes. A move between two groups on the same nodes would only need more of it.
+    private static Meter[] CreateForGroup(string name) =>
+        [new(name, isSize: false, GroupImportance), new(name, isSize: true, GroupImportance) { CanCauseMove = false }];
 }

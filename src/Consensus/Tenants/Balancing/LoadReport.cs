@@ -9,7 +9,7 @@ namespace RaftKv.Consensus.Tenants.Balancing;
 /// <param name="IsManual">True if the node's options forbid automatic moves and splits.</param>
 /// <param name="Shards">Number of its shards.</param>
 /// <param name="MemoryRoom">Bytes by which its indexes can grow before its memory is short.</param>
-/// <param name="DiskRoom">Bytes that it can store before its disk is nearly full.</param>
+/// <param name="DiskRoom">Bytes that it can store before it refuses writes; 0 if its disk is tight, and negative while it refuses them.</param>
 internal sealed record LoadReport(ulong Node, bool IsManual, int Shards, long MemoryRoom, long DiskRoom, IReadOnlyList<ReplicaReport> Replicas)
 {
     /// <summary>Returns null for bytes that this version cannot read.</summary>

@@ -21,8 +21,9 @@ internal sealed record Tolerance(double Excess, double Relief, double Harm)
 /// <remarks>
 /// Invariant: moves end, as long as loads and replicas stay the same (BalancerProperties).
 /// Invariant: no pinned partition moves, and none to a group without a weight or without room for two copies of it (BalancerProperties).
+/// Invariant: a move for size takes data from a node that has too much (BalancerTests).
 /// </remarks>
-/// <param name="resting">Partitions that have moved a short time ago.</param>
+/// <param name="resting">Partitions that are left alone for now.</param>
 internal sealed class MovePlanner(ClusterLayout layout, IReadOnlySet<uint> resting)
 {
     /// <summary>Returns the move that helps the overloaded groups and nodes most; null if none helps enough.</summary>
@@ -41,11 +42,11 @@ internal sealed class MovePlanner(ClusterLayout layout, IReadOnlySet<uint> resti
         var (partition, meter) = (best.Partition, best.Relieved);
         var need = meter is null ? $"group {partition.Group} has several partitions of a tenant"
             : $"{meter.Name} is {(meter.IsSize ? "larger" : "busier")} than the others";
-        if (partition.Partition.IsPinned)
+        if (partition.IsPinned)
             return new($"{need}, but an operator has put {partition.Name} there");
         return layout.FindFullNode(best.To, partition.Load) is not 0 and var full
             ? new($"{need}, but node {layout.NameOf(full)} has no room for a second copy of {partition.Name}", NeedsAttention: meter is not null)
-            : new($"{need}, but {partition.Name} has moved a short time ago");
+            : new($"{need}, but {partition.Name} rests after its last move");
     }
 
     private static string DescribeExcess(Meter meter) => string.Create(
@@ -56,7 +57,7 @@ internal sealed class MovePlanner(ClusterLayout layout, IReadOnlySet<uint> resti
         $"{move.Partition.Name} moves from group {move.Partition.Group} to group {move.To}, because {reason}");
 
     private static bool Relieves(Meter meter, double load, Tolerance tolerance) =>
-        load >= tolerance.Relief * meter.Fair && meter.Excess > tolerance.Excess;
+        meter.CanCauseMove && load >= tolerance.Relief * meter.Fair && meter.Excess > tolerance.Excess;
 
     private static double ShareOn(Meter meter, MeterUse[] uses, in PartitionLoad load)
     {
@@ -76,13 +77,13 @@ internal sealed class MovePlanner(ClusterLayout layout, IReadOnlySet<uint> resti
         .Select(move => (Candidate?)move).MaxBy(move => move!.Value.Rank);
 
     private Candidate? FindSpread(bool ignoresObstacles) => layout.Partitions
-        .Where(p => p.Record.Partitions.Count > 1 && (ignoresObstacles ? !p.Partition.IsPinned : CanMove(p)))
+        .Where(p => p.Record.Partitions.Count > 1 && (ignoresObstacles ? !p.IsPinned : CanMove(p)))
         .Where(p => !layout.FreeGroupsOf(p).Contains(p.Group))
         .OrderBy(p => p.Load.Bytes)
         .Select(p => RateTargets(p, null, ignoresObstacles).Select(move => (Candidate?)move).MaxBy(move => move!.Value.Rank))
         .FirstOrDefault(move => move is not null);
 
-    private bool CanMove(LoadedPartition partition) => !partition.Partition.IsPinned && !resting.Contains(partition.Partition.Number);
+    private bool CanMove(LoadedPartition partition) => !partition.IsPinned && !resting.Contains(partition.Partition.Number);
 
     private IEnumerable<Candidate> RateTargets(LoadedPartition partition, Tolerance? tolerance, bool ignoresObstacles) => layout
         .FreeGroupsOf(partition)

@@ -22,10 +22,17 @@ internal sealed class NodeRooms
         _latest[node] = new(room.DiskBytes - copy.DiskBytes, room.IndexBytes - copy.IndexBytes);
     }
 
+    /// <summary>Lowers the room of a node to that of a report which may be newer than the latest sample.</summary>
+    public void Limit(LoadReport report)
+    {
+        var room = _latest.GetValueOrDefault(report.Node);
+        _latest[report.Node] = new(Math.Min(room.DiskBytes, report.DiskRoom), Math.Min(room.IndexBytes, report.MemoryRoom));
+    }
+
     public bool HasRoom(ulong node, StateSize copy, int copies) => Fits(_latest.GetValueOrDefault(node), copy, copies);
 
     public bool HasHadRoom(ulong node, StateSize copy, int copies) => _samples.Any(sample => Fits(sample.GetValueOrDefault(node), copy, copies));
 
     private static bool Fits(StateSize room, StateSize copy, int copies) =>
-        room.DiskBytes >= copies * copy.DiskBytes && room.IndexBytes >= copies * copy.IndexBytes;
+        room.DiskBytes > 0 && room.DiskBytes >= copies * copy.DiskBytes && room.IndexBytes >= copies * copy.IndexBytes;
 }

@@ -8,8 +8,9 @@ namespace RaftKv.Consensus.Tenants.Balancing;
 /// Invariant: no split makes a quota refuse data that the tenant has (BalancerTests).
 /// </remarks>
 /// <param name="shards">Number of shards on all nodes. Further partitions would share a thread.</param>
+/// <param name="resting">Partitions whose tenants are left alone for now.</param>
 /// <param name="guarded">Ids of the tenants that are known to have a guard which a split could separate from its lock.</param>
-internal sealed class SplitPlanner(ClusterLayout layout, int shards, IReadOnlySet<uint> guarded, BalanceLimits limits)
+internal sealed class SplitPlanner(ClusterLayout layout, int shards, IReadOnlySet<uint> resting, IReadOnlySet<uint> guarded, BalanceLimits limits)
 {
     /// <summary>A partition is too large when a node has no room for this many further copies. A split needs room for two.</summary>
     private const int SpareCopies = 4;
@@ -44,15 +45,17 @@ internal sealed class SplitPlanner(ClusterLayout layout, int shards, IReadOnlySe
         if (record.MaxPartitionCount < wanted)
             return new BalanceWait(
                 $"{need}, but the tenant allows no more partitions", NeedsAttention: true, $"raftkv tenant alter {tenant} --max-partitions {wanted}");
-        return FindObstacle(record) is { } obstacle
-            ? new BalanceWait($"{need}, but {obstacle}", NeedsAttention: true)
+        if (FindObstacle(record) is { } obstacle)
+            return new BalanceWait($"{need}, but {obstacle}", NeedsAttention: true);
+        return record.Partitions.Any(p => resting.Contains(p.Number))
+            ? new BalanceWait($"{need}, but the tenant rests after its last move or split")
             : new PlannedSplit(tenant, record, wanted, $"tenant {tenant} is split into {wanted} partitions, because {need}");
     }
 
     private string? FindObstacle(TenantRecord record)
     {
         var parts = _tenants.Value[record.Id];
-        if (record.Partitions.Any(p => p.IsPinned))
+        if (record.HasPin)
             return "an operator has chosen the tenant's groups";
         if (guarded.Contains(record.Id))
             return "a split could separate guarded keys from their lock";

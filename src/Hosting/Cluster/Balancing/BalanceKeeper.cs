@@ -14,8 +14,8 @@ namespace RaftKv.Hosting.Cluster.Balancing;
 /// <see cref="PartitionKeeper"/> carries them out like an operator's.
 /// </summary>
 /// <remarks>Invariant: nothing begins during a move or a restore, or while a node with a replica is away (<c>BalanceKeeperTests</c>).</remarks>
-internal sealed partial class BalanceKeeper(TenantParts tenants, LoadReports reports, NodeRuntime runtime, BalanceLimits limits, ILogger logger)
-    : IKeeper
+internal sealed partial class BalanceKeeper(
+    TenantParts tenants, LoadReports reports, MoveWatchdog watchdog, NodeRuntime runtime, BalanceLimits limits, ILogger logger) : IKeeper
 {
     private readonly Balancer _balancer = new(limits, node => runtime.Members.NameOf(node));
     private long _sampleAt = runtime.Now + ToNanoseconds(limits.Interval);
@@ -23,9 +23,6 @@ internal sealed partial class BalanceKeeper(TenantParts tenants, LoadReports rep
     // Time of the next step while one move follows another.
     private long _stepAt = long.MaxValue;
     private int _missedSamples;
-
-    // The oldest move that is under way, and the time of its last progress.
-    private (uint Partition, long Sent, long At) _progress;
 
     private Catalogue Catalogue => tenants.Catalogue;
 
@@ -99,7 +96,7 @@ internal sealed partial class BalanceKeeper(TenantParts tenants, LoadReports rep
             return new BalanceWait(obstacle);
         if (moves is [var first, ..])
             return AwaitMove(first, now);
-        _progress = default;
+        _balancer.LimitRooms(found);
         return gap is null && _balancer.IsReady ? await PlanAsync(map, record, cancellationToken).ConfigureAwait(false) : null;
     }
 
@@ -122,10 +119,8 @@ internal sealed partial class BalanceKeeper(TenantParts tenants, LoadReports rep
     {
         _balancer.OnMoving();
         _stepAt = now + ToNanoseconds(limits.Pace);
-        if ((move.Partition, move.Progress) != (_progress.Partition, _progress.Sent))
-            _progress = (move.Partition, move.Progress, now);
         var subject = $"the {(move.Halves.Count > 0 ? "split" : "move")} of a partition of tenant {move.Tenant}";
-        return now - _progress.At < ToNanoseconds(limits.Rest)
+        return !watchdog.IsStalled(move.Partition)
             ? new($"{subject} has not ended")
             : new($"{subject} makes no progress: its new nodes lack room, or its clients write too fast", NeedsAttention: true, "raftkv group moves");
     }
@@ -134,8 +129,8 @@ internal sealed partial class BalanceKeeper(TenantParts tenants, LoadReports rep
     private async Task<string?> FindObstacleAsync(List<DataGroup> groups, List<ulong> holders, CancellationToken cancellationToken)
     {
         var members = runtime.Members;
-        if (members.Members.FirstOrDefault(member => reports.Find(member.Number) is { IsManual: true }) is { } manual)
-            return $"node {manual.Name} runs with --manual-placement (ManualPlacement)";
+        if (reports.DescribeManualNode() is { } manual)
+            return manual;
         if (holders.Find(node => !runtime.IsConnected(node)) is not 0 and var away)
             return $"node {members.NameOf(away)} is not connected";
         if (groups.Exists(group => group.Former.Count > 0))

@@ -25,7 +25,7 @@ internal sealed record BalanceRecord(IReadOnlyList<RecordedAction> Actions, Reco
 
     public BalanceRecord With(RecordedAction action) => this with { Actions = [.. Actions.TakeLast(MaxActions - 1), action], Wait = null };
 
-    /// <summary>Returns the partitions that have moved within a time. A clock that was set back makes none of them rest for longer.</summary>
+    /// <summary>Returns the partitions whose moves have begun or were taken back within a time, whichever way the clock was set.</summary>
     public HashSet<uint> FindResting(DateTimeOffset now, TimeSpan rest) =>
         [.. Actions.Where(action => (now - action.Time).Duration() < rest).Select(action => action.Partition)];
 
@@ -42,7 +42,7 @@ internal sealed record BalanceRecord(IReadOnlyList<RecordedAction> Actions, Reco
 /// <param name="Time">Log time of the meta group.</param>
 /// <param name="Tenant">Name of the tenant or database.</param>
 /// <param name="Text">What happens and why.</param>
-/// <param name="Partition">Number of the partition that moves; 0 for a split.</param>
+/// <param name="Partition">Number of the partition that rests from now on; 0 for the beginning of a split.</param>
 internal sealed record RecordedAction(DateTimeOffset Time, string Tenant, string Text, uint Partition = 0) : CatalogueObject;
 
 /// <summary>A stored <see cref="BalanceWait"/>.</summary>

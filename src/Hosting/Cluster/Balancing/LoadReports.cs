@@ -10,6 +10,7 @@ using RaftKv.Hosting.Node;
 namespace RaftKv.Hosting.Cluster.Balancing;
 
 /// <summary>Measures this node's partitions once in each interval, and sends the result to the leader of the meta group, which keeps it.</summary>
+/// <remarks>The beginning and the end of a shortage are reported at once, with the loads of the last interval.</remarks>
 internal sealed class LoadReports : IKeeper
 {
     private readonly ConcurrentDictionary<ulong, (LoadReport Report, long At)> _received = [];
@@ -21,6 +22,10 @@ internal sealed class LoadReports : IKeeper
     private readonly Dictionary<GroupView, long>[] _works;
     private readonly long _interval;
     private long _measuredAt;
+    private List<ReplicaReport> _replicas = [];
+
+    // The latest report: its receiver, its time, and whether it told of a shortage.
+    private (ulong Leader, long At, bool IsShort) _sent;
 
     public LoadReports(NodeRuntime runtime, RaftKvOptions options)
     {
@@ -33,36 +38,59 @@ internal sealed class LoadReports : IKeeper
 
     private ulong Self => _runtime.Configuration.Self;
 
+    private long MemoryRoom => _runtime.Memory.ShortAt - _runtime.Memory.DataBytes;
+
+    private bool IsShort => MemoryRoom < 0 || _runtime.Shards.Any(IsDiskShort);
+
     /// <summary>Returns the latest report of a node; null if there is none of the last two intervals. Thread-safe.</summary>
     public LoadReport? Find(ulong node) =>
         _received.TryGetValue(node, out var known) && _runtime.Now - known.At < 2 * _interval ? known.Report : null;
 
-    public bool IsDue(KeeperRound round) => round.Now - _measuredAt >= _interval;
+    /// <summary>Names a node whose options forbid automatic moves and splits; null if there is none. Thread-safe.</summary>
+    public string? DescribeManualNode() =>
+        _runtime.Members.Members.FirstOrDefault(member => Find(member.Number) is { IsManual: true }) is { } manual
+            ? $"node {manual.Name} runs with --manual-placement (ManualPlacement)"
+            : null;
+
+    // A report can be lost, so a shortage is repeated.
+    public bool IsDue(KeeperRound round) => round.Now - _measuredAt >= _interval || IsShort != _sent.IsShort
+        || (_sent.IsShort && (_runtime.Meta.Leader != _sent.Leader || round.Now - _sent.At >= _interval / 6));
 
     public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
         var passed = _runtime.Now - _measuredAt;
-        _measuredAt += passed;
+        var isIntervalOver = passed >= _interval;
+        if (isIntervalOver)
+            _measuredAt += passed;
         foreach (var node in _received.Keys.Where(node => Find(node) is null))
             _received.TryRemove(node, out _);
         Shard[] shards = [.. _runtime.Shards];
         var (replicas, rooms) = (new List<ReplicaReport>[shards.Length], new long[shards.Length]);
         var isMeasured = await shards.RunOnEachAsync(_runtime.Failure, (shard, done) =>
         {
-            replicas[shard.Number] = Measure(shard, passed);
-            rooms[shard.Number] = shard.Context.Space.MeasureRoom() is var room ? room.UntilCritical + room.Garbage : 0;
+            replicas[shard.Number] = isIntervalOver ? Measure(shard, passed) : [];
+            rooms[shard.Number] = MeasureDiskRoom(shard);
             done();
         }, _options.Balancing.Interval).WaitAsync(cancellationToken).ConfigureAwait(false);
-        if (!isMeasured || _runtime.FeatureLevel < BalanceLimits.Level)
+        if (!isMeasured)
             return;
-        var memory = _runtime.Memory;
-        var report = new LoadReport(
-            Self, _options.ManualPlacement, shards.Length, memory.ShortAt - memory.DataBytes, rooms.Min(), [.. replicas.SelectMany(list => list)]);
-        if (_runtime.Meta.Leader == Self)
+        if (isIntervalOver)
+            _replicas = [.. replicas.SelectMany(list => list)];
+        var report = new LoadReport(Self, _options.ManualPlacement, shards.Length, MemoryRoom, rooms.Min(), _replicas);
+        _sent = (_runtime.Meta.Leader, _runtime.Now, report.MemoryRoom < 0 || report.DiskRoom < 0);
+        if (_runtime.FeatureLevel < BalanceLimits.Level)
+            return;
+        if (_sent.Leader == Self)
             _received[Self] = (report, _runtime.Now);
-        else if (_runtime.Meta.Leader is not 0 and var leader)
-            _runtime.Messages.Report(leader, report.Write());
+        else if (_sent.Leader != 0)
+            _runtime.Messages.Report(_sent.Leader, report.Write());
     }
+
+    private static bool IsDiskShort(Shard shard) => shard.Context.Health.RefusalOfWrites?.Kind == RefusalKind.DiskFull;
+
+    /// <summary>Returns the <see cref="LoadReport.DiskRoom"/> of a shard. Runs on its thread.</summary>
+    private static long MeasureDiskRoom(Shard shard) =>
+        IsDiskShort(shard) ? -1 : shard.Context.Space.MeasureRoom() is { IsTight: false } room ? Math.Max(0, room.UntilShort + room.Garbage) : 0;
 
     private void OnReport(ReadOnlySpan<byte> message)
     {

@@ -75,7 +75,7 @@ internal sealed class RemoteTenantOperations(RemoteExecutor executor, Catalogue 
 
     private async Task<DirectoryReply> CallAsync(DirectoryCall call, CancellationToken cancellationToken)
     {
-        TenantRules.CheckName(call.Tenant);
+        _ = call.Action == DirectoryCall.Move ? TenantRules.CheckTenantOrDatabase(call.Tenant) : TenantRules.CheckName(call.Tenant);
         cancellationToken.ThrowIfCancellationRequested();
         if (executor.IsDisposed)
             throw TenantChecks.ClientDisposed();

@@ -11,6 +11,9 @@ internal static class UrlNames
     public static string Tenant(string name) =>
         TenantDirectory.IsName(name) ? name : throw CommandLineException.Usage($"'{name}' is not a valid name of a tenant: {RaftKvOptions.NameRule}");
 
+    /// <summary>Like <see cref="Tenant"/>, but also accepts the name of a database, as the list of moves has it.</summary>
+    public static string TenantOrDatabase(string name) => TenantRules.IsTenantOrDatabase(name) ? name : Tenant(name);
+
     /// <summary>Returns the name of a node, which needs no escaping in a URL.</summary>
     /// <exception cref="CommandLineException">The name is invalid. The exit code is that for any unknown node.</exception>
     public static string Node(string name) => RaftKvOptions.IsName(name) ? name

@@ -18,7 +18,11 @@ internal static class MoveCommand
 
     public static Command CreateMove()
     {
-        var tenant = new Argument<string>("TENANT") { Description = "Name of the tenant", CompletionSources = { NameCompletion.Tenants } };
+        var tenant = new Argument<string>("TENANT")
+        {
+            Description = "Name of the tenant, or of a Redis database as 'raftkv group moves' prints it",
+            CompletionSources = { NameCompletion.Tenants },
+        };
         var group = new Argument<uint?>("GROUP")
         {
             Description = "The target group; without it, the cluster chooses the group",
@@ -44,8 +48,8 @@ internal static class MoveCommand
             tenant, group, partition, dryRun, endpoint,
         };
         command.SetAction((parsed, cancellation) => MoveAsync(
-            parsed.GetValue(endpoint)!, UrlNames.Tenant(parsed.GetValue(tenant)!), parsed.GetValue(partition), parsed.GetValue(group),
-                parsed.GetValue(dryRun), cancellation));
+            parsed.GetValue(endpoint)!, UrlNames.TenantOrDatabase(parsed.GetValue(tenant)!), parsed.GetValue(partition),
+                parsed.GetValue(group), parsed.GetValue(dryRun), cancellation));
         return command;
     }
 

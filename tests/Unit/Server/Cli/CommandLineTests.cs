@@ -461,7 +461,8 @@ public sealed class CommandLineTests
     [InlineData("[{\"number\":8,\"group\":2},{\"number\":9,\"group\":2},{\"number\":7,\"group\":3}]", ExitCode.Ok)]
     [InlineData("[{\"number\":8,\"group\":3},{\"number\":9,\"group\":3},{\"number\":7,\"group\":2}]", ExitCode.Failed)]
     [InlineData("[{\"number\":8,\"group\":2},{\"number\":9,\"group\":2}]", ExitCode.Ok)]
-    public async Task A_move_succeeds_only_if_the_partition_is_in_the_target_group(string partitions, int exitCode)
+    [InlineData("[{\"number\":7,\"group\":3}]", ExitCode.Ok, "orders:17:1")]
+    public async Task A_move_succeeds_only_if_the_partition_is_in_the_target_group(string partitions, int exitCode, string name = "orders")
     {
         using var server = new System.Net.Sockets.TcpListener(System.Net.IPAddress.Loopback, 0);
         server.Start();
@@ -479,7 +480,7 @@ public sealed class CommandLineTests
             }
         });
         var error = new StringWriter();
-        Assert.Equal(exitCode, await CommandLineRoot.RunAsync($"group move orders 3 --endpoint {server.LocalEndpoint}".Split(' '), error));
+        Assert.Equal(exitCode, await CommandLineRoot.RunAsync($"group move {name} 3 --endpoint {server.LocalEndpoint}".Split(' '), error));
         Assert.Equal(exitCode != ExitCode.Ok,
             error.ToString().Contains("partition 0 of orders is in group 2, not in group 3", StringComparison.Ordinal));
         await serving.WaitAsync(TimeSpan.FromSeconds(30));

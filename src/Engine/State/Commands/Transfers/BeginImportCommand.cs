@@ -22,7 +22,11 @@ public static class BeginImportCommand
 
     internal static CommandDefinition Definition { get; } =
         new(CommandKind.BeginImport,
-            CommandTraits.NeedsNoMemory | CommandTraits.ForAnyPartition | CommandTraits.ChangesSeveral | CommandTraits.IgnoresTransactions, TryApply);
+            CommandTraits.NeedsNoMemory | CommandTraits.ForAnyPartition | CommandTraits.ChangesSeveral | CommandTraits.IgnoresTransactions, TryApply)
+        {
+            // A move that has filled a disk removes its partial copy with this command.
+            IsRemoval = static body => new ByteReader(body).TryReadUInt32(out var from) && from != Backup,
+        };
 
     public static void Encode(PooledBuffer into, uint from, ulong number, ulong order, long time)
     {
