@@ -8,6 +8,9 @@ public interface IFile : IDisposable
 {
     long Length { get; }
 
+    /// <summary>False if a path leads to no file, or to another one than this. True if the system cannot tell. For one thread at a time.</summary>
+    bool IsAt(string name) => true;
+
     /// <summary>
     /// Waits until no other process has the file open and the kernel has finished the writes of a killed process: see
     /// <see cref="DurableWrites"/>.

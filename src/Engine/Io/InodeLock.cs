@@ -19,23 +19,23 @@ public sealed class InodeLock : IHeldLock
     private const int MaxAttempts = 10;
 
     private readonly FileStream _file;
-    private readonly string _path;
+    private readonly string _path, _directoryPath;
     private readonly NativeMethods.Inode? _fileInode, _directoryInode;
     private SafeFileHandle? _directory;
 
     private InodeLock(string path, SafeFileHandle? directory, FileStream file)
     {
-        (_path, _directory, _file) = (path, directory, file);
+        (_path, _directoryPath, _directory, _file) = (path, Path.GetDirectoryName(path)!, directory, file);
         (_fileInode, _directoryInode) = (NativeMethods.InodeOf(file.SafeFileHandle), directory is null ? null : NativeMethods.InodeOf(directory));
     }
 
     /// <inheritdoc/>
-    /// <remarks>The file may be deleted as a stale one, because the directory's lock remains.</remarks>
-    public bool IsAtItsPath => IsFileAtItsPath || (_directoryInode is not null && IsDirectoryAtItsPath && !File.Exists(_path));
+    /// <remarks>Where the directory is locked, the file may be deleted as a stale one, or be replaced by a copy.</remarks>
+    public bool IsAtItsPath => _directoryInode is null ? IsFileAtItsPath : IsDirectoryAtItsPath;
 
     private bool IsFileAtItsPath => NativeMethods.LeadsTo(_path, _fileInode);
 
-    private bool IsDirectoryAtItsPath => NativeMethods.LeadsTo(Path.GetDirectoryName(_path)!, _directoryInode);
+    private bool IsDirectoryAtItsPath => NativeMethods.LeadsTo(_directoryPath, _directoryInode);
 
     /// <summary>
     /// Acquires the lock for a file's path and creates the file if necessary. Returns null if another process or handle holds the lock.

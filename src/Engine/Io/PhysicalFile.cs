@@ -15,8 +15,11 @@ internal sealed class PhysicalFile(string path, SafeFileHandle handle) : IFile
     private const int InvalidArgument = 22;
 
     private SafeFileHandle? _direct;
+    private NativeMethods.Inode? _inode;
 
     public long Length => RandomAccess.GetLength(handle);
+
+    public bool IsAt(string name) => NativeMethods.LeadsTo(name, _inode ??= NativeMethods.InodeOf(handle));
 
     public void WaitForExclusiveUse(TimeSpan atMost)
     {

@@ -55,7 +55,7 @@ public sealed record WalOptions
     public Func<long> Clock { get; init; } = static () => 0;
 
     /// <summary>
-    /// Returns the reason why the next start would not find the log's files; null if it would. Called after each sync of a frame, before the
+    /// Returns the reason why the next start would not find the log's directory; null if it would. Called after each sync of a frame, before the
     /// frame counts as durable.
     /// </summary>
     public Func<string?> FindDisplacement { get; init; } = static () => null;

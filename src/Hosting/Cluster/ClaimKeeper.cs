@@ -28,7 +28,7 @@ internal sealed class ClaimKeeper(OpenNode node, MembershipKeeper membership, Ti
         var identity = node.Own.Current;
         foreach (var member in ListMissing().Where(member => !_sending.ContainsKey(member)))
         {
-            var request = new JoinRequest(identity.Name, "", MemberOf: identity.Cluster, Number: identity.Number, Claims: member.Name);
+            var request = new JoinRequest(identity.Name, "", identity.ClusterName, MemberOf: identity.Cluster, Claims: member.Name);
             _sending[member] = JoinRequests.TrySendAsync(member.Address, request, electionTimeout, node.Security, cancellationToken);
         }
 

@@ -70,7 +70,8 @@ internal sealed class LoneFounderKeeper(OpenNode open) : IKeeper
     public static void OnClaim(OpenNode node, JoinRequest request)
     {
         var (self, members) = (node.Own.Current, node.Runtime.Members);
-        if (request.Claims != self.Name || request.MemberOf == self.Cluster || !RaftKvOptions.IsName(request.Name) || !HasFoundedAlone(self, members))
+        var isMeant = (request.Claims, request.ClusterName) == (self.Name, self.ClusterName) && RaftKvOptions.IsName(request.Name);
+        if (!isMeant || request.MemberOf == self.Cluster || !HasFoundedAlone(self, members))
             return;
         // If each cluster has known the other one's node, all of them were empty at one founding, and neither can be preferred.
         if (!members.Members.Concat(members.FormerMembers).Any(known => known.Name == request.Name))

@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
 using System.Text.Json;
@@ -17,20 +16,10 @@ namespace RaftKv.Hosting.Cluster;
 /// </remarks>
 internal sealed class MemberAdmission(MemberRecords records, MemberRemoval removal, NodeLink link, RaftKvOptions options)
 {
-    /// <summary>Nanoseconds after its last round at which an empty node no longer shows in the status.</summary>
-    private const long MaxSilence = 15_000_000_000;
-
-    // The latest round of an empty node with the name of a member, by the member's number.
-    private readonly ConcurrentDictionary<ulong, (string Address, long Time)> _applicants = [];
+    /// <summary>The empty nodes that wait for the places of members.</summary>
+    public Applicants Applicants { get; } = new(link);
 
     private OpenNode Node => link.Node;
-
-    /// <summary>Describes the empty node that waits for the place of a disconnected member; null if none has asked this node lately.</summary>
-    public string? DescribeApplicant(ulong member) =>
-        !Node.Runtime.IsConnected(member) && _applicants.TryGetValue(member, out var last) && Node.Runtime.Now - last.Time <= MaxSilence
-            ? $"a node with an empty data directory at {last.Address} waits to take this member's place; unless the member's data is lost, check "
-                + "the path and the mounts there"
-            : null;
 
     /// <summary>Answers a node that joins or searches its cluster, or a member that asks for the current members.</summary>
     /// <param name="request">A <see cref="JoinRequest"/>.</param>
@@ -137,8 +126,6 @@ internal sealed class MemberAdmission(MemberRecords records, MemberRemoval remov
         // Every member checks this, because the one that is asked to admit the node may just have lost its connection.
         var isNameTaken = member is not null && !isFounder && !runtime.Failure.IsCompleted
             && runtime.IsConnected(member.Number) && !IsSameAddress(member.Address, candidate.Address);
-        if (member is not null && !isFounder && identity.IsFinal && HostPort.TryParse(candidate.Address, AddressUse.Advertise, out var place, out _))
-            _applicants[member.Number] = (place.ToString(), runtime.Now);
         return Describe(MembersRecord.Of(members)) with
         {
             Refusal = isNameTaken ? NameTaken(candidate.Name) : null,
@@ -147,13 +134,14 @@ internal sealed class MemberAdmission(MemberRecords records, MemberRemoval remov
             IsFounded = identity.IsFinal,
             HasRestoreFrom = options.RestoreFrom is not null,
             HasNoVote = member is not null && HasNoVote(member.Number),
+            WaitedSeconds = member is not null && !isFounder && identity.IsFinal ? Applicants.OnRound(member, candidate.Address) : 0,
             HasNoLeader = !runtime.Meta.IsLeaderReachable || runtime.Failure.IsCompleted,
         };
     }
 
     /// <summary>False also while this node does not know the voters of the meta group.</summary>
     private bool HasNoVote(ulong member) => Node.Runtime.Meta.Configuration is { Voters.Count: > 0 } meta && !Majorities.Votes(member, meta)
-        && !Node.Runtime.Groups.Groups.Any(group => group.Replicas.Contains(member) || group.Former.Contains(member));
+        && !Node.Runtime.Groups.Groups.Any(group => group.IsOn(member));
 
     private static string NameTaken(string name) => $"the cluster has a running node {name}: choose another name";
 

@@ -211,7 +211,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
                         Version = runtime.ProgramOf(m.Number),
                         Zone = runtime.Groups.Layout.ZoneOf(m.Number),
                         DisconnectedAt = runtime.DisconnectedAt(m.Number) is { } time ? DateTimeOffset.FromUnixTimeMilliseconds(time) : null,
-                        Problem = _node.Members.Admission.DescribeApplicant(m.Number) ?? _refusedTenants.ProblemOf(m.Number)
+                        Problem = _node.Members.Admission.Applicants.Describe(m.Number) ?? _refusedTenants.ProblemOf(m.Number)
                             ?? (m.Name == _node.Name ? _founder.Problem ?? _archive?.Problem : null),
                         Replacements = members.FormerMembers.Count(former => former.Name == m.Name),
                         LacksOnlyMemory = runtime.LacksOnlyMemory(m.Number),

@@ -57,11 +57,12 @@ internal sealed record Candidate(string Name, string Address, bool CanFound = fa
 /// </summary>
 /// <remarks>
 /// <c>IsFinal</c> is true if the refusal cannot end without an operator. Earlier versions never set it, so they are asked again.
-/// Six fields answer a search. <c>Candidate</c> is the answering node if it has no cluster. <c>IsFounder</c> is true if the
+/// Seven fields answer a search. <c>Candidate</c> is the answering node if it has no cluster. <c>IsFounder</c> is true if the
 /// cluster was created with the data directory of the asking node. <c>HasNoLeader</c> is true if the cluster can admit no node now.
 /// <c>IsFounded</c> is false while the answering node waits for other founders; version 0.5 never sets it.
 /// <c>HasRestoreFrom</c> is true if that node has the option of an initial restore.
-/// <c>HasNoVote</c> is true if the member with the name of the asking node votes in no group; versions up to 0.6 never set it.
+/// <c>HasNoVote</c> is true if the member with the name of the asking node votes in no group. <c>WaitedSeconds</c> is the time for which an
+/// empty node has asked for the place of that member. Versions up to 0.6 set neither.
 /// Six fields answer a member. <c>Sender</c> is the answering node with its present address. <c>DrainMs</c> is the time for which it still
 /// wants to serve its clients before its removal. <c>Remembered</c> is its knowledge of the asking member. <c>RefusesSkip</c> is true if its
 /// replica has not halted at the entry. <c>Work</c> answers a stopping member. Version 0.5 knows only <c>IsFinishingJobs</c>, which
@@ -87,7 +88,8 @@ internal sealed record JoinAnswer(
     InstanceWork Work = InstanceWork.Idle,
     bool IsFounded = false,
     bool HasRestoreFrom = false,
-    bool HasNoVote = false);
+    bool HasNoVote = false,
+    int WaitedSeconds = 0);
 
 /// <summary>An entry in the log of a group.</summary>
 internal sealed record GroupEntry(uint Group, ulong Index);

@@ -68,11 +68,57 @@ public sealed class LateMountTests
     }
 
     [SkippableFact]
-    public async Task A_node_goes_on_if_only_its_lock_file_is_deleted()
+    public async Task A_node_acknowledges_no_write_after_another_log_has_appeared_in_its_directory()
+    {
+        await using var cluster = new TestCluster(1);
+        await cluster.StartAllAsync();
+        var log = cluster[0].Running.Open.Directory.WalPath;
+        Directory.Move(log, $"{log}.hidden");
+        Directory.CreateDirectory(log);
+        foreach (var segment in Directory.GetFiles($"{log}.hidden"))
+            File.Copy(segment, Path.Combine(log, Path.GetFileName(segment)));
+        await Assert.ThrowsAnyAsync<RaftKvException>(async () => await cluster[0].DefaultTenant.PutAsync("k", "lost"));
+        Assert.Contains("was removed or replaced", await cluster[0].Failure.WithPatience(), StringComparison.Ordinal);
+    }
+
+    [SkippableFact]
+    public async Task A_node_that_has_seen_its_cluster_founds_none_with_listed_nodes_that_lose_their_disks_too()
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.StartAllAsync();
+        await cluster[0].DefaultTenant.PutAsync("k", "v");
+        await cluster.StopAsync(0);
+        Unmount(cluster, 0);
+        var start = Begin(cluster, 0);
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(10), default);
+        await Task.WhenAll(cluster.StopAsync(1), cluster.StopAsync(2));
+        Unmount(cluster, 1);
+        Unmount(cluster, 2);
+        await Task.WhenAll(cluster.StartAsync(1), cluster.StartAsync(2));
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(10), default);
+        Assert.False(start.IsCompleted);
+        Assert.Null(cluster[1].Describe().Id);
+    }
+
+    [SkippableFact]
+    public async Task A_founder_that_waits_for_the_others_ends_when_files_are_copied_over_its_own()
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.StartAllAsync();
+        await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StopAsync));
+        Unmount(cluster, 0);
+        var founder = await cluster.StartAsync(0);
+        File.Copy(Path.Combine($"{cluster.DirectoryOf(0)}.disk", "identity"), Path.Combine(cluster.DirectoryOf(0), "identity"), overwrite: true);
+        Assert.StartsWith("files were copied", await founder.Failure.WithPatience(), StringComparison.Ordinal);
+    }
+
+    [SkippableFact]
+    public async Task A_node_goes_on_if_only_its_lock_file_is_replaced()
     {
         await using var cluster = new TestCluster(1);
         await cluster.StartAllAsync();
         File.Delete(Path.Combine(cluster.DirectoryOf(0), "lock"));
+        File.WriteAllText(Path.Combine(cluster.DirectoryOf(0), "lock"), "");
         await cluster[0].DefaultTenant.PutAsync("k", "v");
         Assert.False(await OtherLifeTests.FailsAsync(cluster[0]));
     }
@@ -111,8 +157,9 @@ public sealed class LateMountTests
         await cluster.StopAsync(0);
         Unmount(cluster, 0);
         var (start, path) = (Begin(cluster, 0), cluster.DirectoryOf(0));
-        var names = Directory.GetFileSystemEntries($"{path}.disk").Select(entry => Path.GetFileName(entry)).Where(name => name != "lock");
-        foreach (var name in names.OrderBy(name => name != "identity"))
+        var names = Directory.GetFileSystemEntries($"{path}.disk").Select(entry => Path.GetFileName(entry));
+        File.Delete(Path.Combine(path, "lock"));
+        foreach (var name in names.OrderBy(name => name is not ("identity" or "lock")))
         {
             await Wait.SimulatedAsync(TimeSpan.FromSeconds(2), default);
             Assert.False(start.IsCompleted);

@@ -91,14 +91,16 @@ public sealed class LoneFounderTests
         Assert.Equal(wasAbsent, await FailsAsync(await cluster.StartAsync(0)));
     }
 
-    [Fact]
-    public async Task A_claim_stops_no_founder_of_another_name()
+    [Theory]
+    [InlineData("other", null)]
+    [InlineData("n1", "other")]
+    public async Task A_claim_stops_no_founder_with_another_name_or_cluster_name(string name, string? clusterName)
     {
         await using var cluster = new TestCluster(1);
         await GrowAsync(cluster, 2);
         await EmptyFirstAsync(cluster);
         var options = cluster.OptionsOf(0);
-        (options.NodeName, options.Members) = ("other", [new("other", options.Members[0].Address)]);
+        (options.NodeName, options.ClusterName, options.Members) = (name, clusterName, [new(name, options.Members[0].Address)]);
         Assert.False(await FailsAsync(cluster.Nodes[0] = await RaftKvNode.StartAsync(options)));
     }
 

@@ -33,25 +33,55 @@ public sealed class ReadmissionTests
     }
 
     [Fact]
-    public async Task An_empty_node_waits_for_five_minutes_of_a_working_cluster_and_the_status_says_so()
+    public async Task An_empty_node_waits_while_its_cluster_works_and_the_status_says_so()
     {
-        await using var cluster = new TestCluster(3);
+        Assert.Equal(TimeSpan.FromMinutes(5), new RaftKvOptions().ReplaceEmptyNodesAfter);
+        await using var cluster = new TestCluster(3, o => o.ReplaceEmptyNodesAfter = TimeSpan.FromSeconds(30));
         await cluster.StartAllAsync();
         await LoseAsync(cluster, 2);
         await cluster.StopAsync(1);
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(40), default);
         var node = cluster.Nodes[2] = new RaftKvNode(cluster.OptionsOf(2));
         var opening = node.Lifecycle.OpenAsync(NullLoggerFactory.Instance, default);
-        await Wait.SimulatedAsync(TimeSpan.FromMinutes(2), default);
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(40), default);
         await cluster.StartAsync(1);
 
-        await Wait.SimulatedAsync(TimeSpan.FromMinutes(4.5), default);
-        Assert.Contains("takes the place of member n3 after 300 s", node.DescribeReadiness().Reason, StringComparison.Ordinal);
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(28), default);
+        Assert.Contains("takes the place of member n3 after 30 s", node.DescribeReadiness().Reason, StringComparison.Ordinal);
         Assert.StartsWith("a node with an empty data directory", cluster[0].Describe().Nodes[2].Problem, StringComparison.Ordinal);
         Assert.False(opening.IsCompleted);
 
         await opening.WithPatience();
         await node.FirstReady.WithPatience();
         Assert.Equal([(0, null), (0, null), (1, null)], cluster[0].Describe().Nodes.Select(n => (n.Replacements, n.Problem)));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_wait_goes_on_through_restarts_unless_the_member_was_back(bool wasBack)
+    {
+        await using var cluster = new TestCluster(3, o => o.ReplaceEmptyNodesAfter = TimeSpan.FromSeconds(30));
+        await cluster.StartAllAsync();
+        await cluster.StopAsync(2);
+        var options = cluster.OptionsOf(2);
+        options.DataDirectory += "-empty";
+        Assert.False(await IsAdmittedAsync());
+        if (wasBack)
+        {
+            await (await cluster.StartAsync(2)).FirstReady.WithPatience();
+            await cluster.StopAsync(2);
+        }
+
+        Assert.Equal(!wasBack, await IsAdmittedAsync());
+
+        async Task<bool> IsAdmittedAsync()
+        {
+            await using var node = new RaftKvNode(options.Copy());
+            var opening = node.Lifecycle.OpenAsync(NullLoggerFactory.Instance, default);
+            await Wait.SimulatedAsync(TimeSpan.FromSeconds(22), default);
+            return opening.IsCompletedSuccessfully;
+        }
     }
 
     [Fact]

@@ -52,7 +52,6 @@ public sealed class DataDirectory : IDisposable
 
     private readonly IFileSystem _files;
     private readonly IHeldLock _lock;
-    private readonly string _identityPath;
     private volatile int _level;
     private StartRegistry? _starts;
 
@@ -60,7 +59,6 @@ public sealed class DataDirectory : IDisposable
     {
         (_files, FullPath, Identity, Members, Stores, IsNew, _level, _lock) = (files, path, identity, members, stores, !identity.IsFinal,
             level, heldLock);
-        _identityPath = Path.Combine(path, IdentityFile.Name);
         Groups = GroupList.Open(files, path, GroupMap.CreateFirst(Math.Max(1, identity.Groups), identity.FounderCount));
         Clocks = ClockFile.Open(files, path);
     }
@@ -314,11 +312,19 @@ public sealed class DataDirectory : IDisposable
         }
     }
 
+    /// <inheritdoc cref="IHeldLock.IsAtItsPath"/>
+    public bool IsAtItsPath => _lock.IsAtItsPath;
+
     /// <summary>
     /// True if the locked directory is still at its path, and has not been emptied. Otherwise its open files accept writes that the next start
     /// would not find. Thread-safe.
     /// </summary>
-    public bool IsInPlace => _lock.IsAtItsPath && _files.FileExists(_identityPath);
+    public bool IsInPlace => IsAtItsPath && HasIdentity(_files, FullPath);
+
+    /// <summary>True if the files of another directory were copied over this one. Reads the disk.</summary>
+    /// <inheritdoc cref="Identify" path="/exception"/>
+    internal bool HasForeignIdentity() =>
+        ReadIdentity(_files, FullPath, AtomicFile.Peek) is var (found, _, _) && found.Incarnation != Identity.Incarnation;
 
     /// <summary>The reason for the stop of the node when the directory is not in place.</summary>
     public string RemovedReason => DescribeRemoval(FullPath);

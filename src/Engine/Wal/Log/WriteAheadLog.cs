@@ -523,7 +523,7 @@ public sealed class WriteAheadLog : IDisposable
     /// </summary>
     private void Publish(ReadOnlySpan<WalBatch> batches, int frameLength, ulong firstNeeded)
     {
-        if (_options.FindDisplacement() is { } reason)
+        if (FindDisplacement() is { } reason)
             throw _failure = new WalFailedException(reason, new IOException(reason));
         _sequence++;
         _frames++;
@@ -571,6 +571,10 @@ public sealed class WriteAheadLog : IDisposable
         if (_failure is not null)
             throw new WalFailedException(_failure.Message, _failure.InnerException ?? _failure);
     }
+
+    /// <summary>Returns the reason why the next start would not find the frame that was just synced; null if it would.</summary>
+    private string? FindDisplacement() => _options.FindDisplacement()
+        ?? (_current.File.IsAt(_current.Path) ? null : $"{_current.Path} was removed or replaced while the node ran, or a disk was mounted there");
 
     private WalFailedException Fail(string message, Exception inner)
     {

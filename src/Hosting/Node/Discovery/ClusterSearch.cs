@@ -52,6 +52,9 @@ internal sealed class ClusterSearch(Candidate self, RaftKvOptions options)
     /// <summary>Id and addresses of the cluster of rule 4; null if there is none.</summary>
     private (ulong Cluster, IReadOnlyList<string> Addresses)? _former;
 
+    /// <summary>Addresses of the members of the cluster that a listed node has last seen with a leader; null if it has seen none.</summary>
+    private List<string>? _seen;
+
     /// <summary>This node, as it answers the rounds of other nodes.</summary>
     public Candidate Self => _former is null ? self : self with { CanFound = false };
 
@@ -88,7 +91,7 @@ internal sealed class ClusterSearch(Candidate self, RaftKvOptions options)
     {
         var own = Kind == SearchKind.Shared ? resolved.Union(_answered)
             : Kind == SearchKind.OneMember && _former is null ? []
-            : options.Members.Where(m => m.Name != self.Name).Select(m => m.Address);
+            : options.Members.Where(m => m.Name != self.Name).Select(m => m.Address).Union(_seen ?? []);
         return [.. own.Union(_former?.Addresses ?? []).Order(StringComparer.Ordinal)];
     }
 
@@ -100,8 +103,10 @@ internal sealed class ClusterSearch(Candidate self, RaftKvOptions options)
         _answered = [.. replies.Where(r => r.Answer is not null || r.IsBusy).Select(r => r.Address)];
         if (SelectMembers([.. replies.Where(r => IsOfWantedCluster(r, resolved))]) is [_, ..] members)
             return ChooseMembers(members);
+        // The other listed nodes can lose their mounts too.
         if (Kind == SearchKind.Listed)
-            return AsListed;
+            return _seen is null ? AsListed
+                : new($"{IsEmpty}it waits for a member of the cluster that it has seen; to create a new cluster, restart this node");
         if (Kind == SearchKind.OneMember)
             return new("it joins the cluster") { Members = resolved, IsOnlyAttempt = true };
         if (_former is { } former)
@@ -169,10 +174,14 @@ internal sealed class ClusterSearch(Candidate self, RaftKvOptions options)
             return Kind == SearchKind.Shared ? new($"it waits until the cluster of {members[0].Address} has a leader")
                 : new($"{IsEmpty}it waits until the cluster of {members[0].Address} has a leader; if you are replacing a lost cluster, stop that "
                     + "old member");
+        if (Kind == SearchKind.Listed)
+            _seen = [.. admitting[0].Answer!.Members!.Members.Where(m => m.Name != self.Name).Select(m => m.Address)];
         var isGuess = Kind == SearchKind.Listed && admitting.Exists(m => m.Answer!.Members!.Find(self.Name) is not null && !m.Answer.HasNoVote);
         return new(isGuess ? DescribeReplacement() : "it joins the cluster")
         {
-            Members = [.. admitting.Select(m => m.Address)], WaitsForAbsence = isGuess,
+            Members = [.. admitting.Select(m => m.Address)],
+            WaitsForAbsence = isGuess,
+            Waited = TimeSpan.FromSeconds(admitting.Min(m => m.Answer!.WaitedSeconds)),
         };
     }
 
@@ -242,6 +251,9 @@ internal sealed record SearchResult(string State)
 
     /// <summary>True if the node would replace a voter, and only its empty directory suggests that the voter's data is lost.</summary>
     public bool WaitsForAbsence { get; init; }
+
+    /// <summary>Time for which all these members have seen an empty node wait for the place.</summary>
+    public TimeSpan Waited { get; init; }
 
     /// <summary>True if the start fails unless the members admit the node now.</summary>
     public bool IsOnlyAttempt { get; init; }

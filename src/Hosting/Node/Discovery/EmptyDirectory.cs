@@ -26,10 +26,10 @@ internal sealed class EmptyDirectory : IDisposable
     /// <summary>True if another directory is at the path, or files were copied into this one.</summary>
     public bool HasChanged => !_lock.IsAtItsPath || !ListNames().SequenceEqual(_names) || DataDirectory.IsFounded(_files, _path);
 
-    /// <summary>Returns when files that are copied into the directory have stopped growing. A mounted disk is complete at once.</summary>
+    /// <summary>Returns when the files at the path have stopped growing. A copy can be under way, also into a new directory.</summary>
     public async Task WaitForCopyAsync(ClientClock clock, CancellationToken cancellationToken)
     {
-        for (long? before = null; _lock.IsAtItsPath && Measure(_path) is var size && size != before; before = size)
+        for (long? before = null; Measure(_path) is var size && size != before; before = size)
             await clock.DelayAsync(QuietTime, cancellationToken).ConfigureAwait(false);
     }
 

@@ -13,7 +13,8 @@ namespace RaftKv.Hosting.Node;
 /// <summary>Runs the rounds of a <see cref="ClusterSearch"/>: asks the addresses, waits, and asks members for a place. Not thread-safe.</summary>
 /// <remarks>
 /// Invariant: a node whose directory has changed asks for no place: <c>LateMountTests</c>.
-/// Invariant: without <see cref="RaftKvOptions.Join"/>, a node replaces a voter only after it has itself waited beside a cluster with a leader.
+/// Invariant: without <see cref="RaftKvOptions.Join"/>, a node replaces a voter only after it has waited beside a cluster with a leader.
+/// The members count that time too, through its restarts, unless they run version 0.6 or earlier.
 /// The voter's earlier absence does not count, because a disk can be late after a long outage too: <c>ReadmissionTests</c>.
 /// </remarks>
 /// <param name="search">The decisions.</param>
@@ -60,7 +61,8 @@ internal sealed class SearchRounds(
                 return null;
             if (result.Refusal is { } refusal)
                 throw CannotJoin(refusal.Address, refusal.Answer!.Refusal!);
-            var mayJoin = result.Members.Count > 0 && (!result.WaitsForAbsence || waited >= options.ReplaceEmptyNodesAfter);
+            var hasWaited = waited >= options.ReplaceEmptyNodesAfter || result.Waited >= options.ReplaceEmptyNodesAfter;
+            var mayJoin = result.Members.Count > 0 && (hasWaited || !result.WaitsForAbsence);
             if (mayJoin && await TryJoinAsync(result, directory, cancellationToken).ConfigureAwait(false) is { } place)
                 return new(place);
             if (!mayJoin && result.Founding != StartChoice.FoundAsListed)
@@ -100,7 +102,7 @@ internal sealed class SearchRounds(
                 // The other founders need time to open their directories.
                 await clock.DelayAsync(LongestPause, token).ConfigureAwait(false);
                 var result = await AskAllAsync(node.Own.Current.Incarnation, token).ConfigureAwait(false);
-                node.FailIfDisplaced();
+                FailIfDataHasAppeared(node);
                 if (result.Replaces(attempt))
                     return;
                 // A listed founder runs already, and names the founders that it waits for.
@@ -131,6 +133,21 @@ internal sealed class SearchRounds(
             return;
         _warnedAt = clock.GetTimestamp();
         NodeLog.StillSearching(logger, Self.Name, addresses, state);
+    }
+
+    private static void FailIfDataHasAppeared(OpenNode founder)
+    {
+        try
+        {
+            founder.FailIfDisplaced();
+            if (founder.Directory.HasForeignIdentity())
+                founder.Runtime.Fail($"files were copied into data directory {founder.Directory.FullPath} while the node waited for the other "
+                    + "founders: empty the directory, and copy them again before you start the node");
+        }
+        catch (Exception e) when (e is IOException or DataDirectoryException)
+        {
+            // The file is being copied. The next round reads it again.
+        }
     }
 
     private async Task<SearchResult> AskAllAsync(ulong incarnation, CancellationToken cancellationToken)

@@ -398,7 +398,7 @@ internal static class NodeStarter
             CreateIfMissing = directory.IsNew || !hasPromised,
             Keys = directory.Keys,
             Clock = () => environment.Clock.Now,
-            FindDisplacement = () => directory.IsInPlace ? null : directory.RemovedReason,
+            FindDisplacement = () => directory.IsAtItsPath ? null : directory.RemovedReason,
         });
     }
 

@@ -15,8 +15,8 @@ using RaftKv.Engine.Wal.Log;
 
 namespace RaftKv.Hosting.Node;
 
-/// <summary>Opens a data directory exactly as a start does, but without a lock, a network or threads. All changes stay in memory.</summary>
-/// <remarks>Invariant: <c>raftkv doctor</c> calls no directory sound that a start refuses: <c>LateMountTests</c>.</remarks>
+/// <summary>Opens a data directory with the code of a start, but without a lock, a network or threads. All changes stay in memory.</summary>
+/// <remarks>Invariant: <c>raftkv doctor</c> calls no directory sound whose content a start refuses: <c>LateMountTests</c>.</remarks>
 internal sealed class StartRehearsal : INodeDriver, IFileLocks, IHeldLock
 {
     IReadOnlyList<Reactor> INodeDriver.Reactors => [];

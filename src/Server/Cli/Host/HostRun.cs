@@ -1,13 +1,16 @@
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
+using System.Text;
 using RaftKv.AspNetCore.Http;
+using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Ports;
 using RaftKv.Hosting.Settings;
+using RaftKv.Hosting.Tenants;
 using RaftKv.Redis.Audit;
 using RaftKv.Redis.Listeners;
 using RaftKv.Server.Cli.Processes;
@@ -223,7 +226,7 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
     public WebApplication Build(RaftKvNode node, CertificateFiles? certificate, ILogger logger, AdministrationLog administration)
     {
         var options = node.Options;
-        var administrators = settings.RequireToken ? OpenToken(options.DataDirectory, logger) : null;
+        var administrators = settings.RequireToken ? OpenToken(node.Running.Open.Directory, logger) : null;
         var server = new RespServerBuilder(node, logger, administration)
         {
             MaxClients = DescriptorBudget.OfProcess(nodes.Count).MaxClients,
@@ -237,22 +240,21 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
     }
 
     /// <summary>Opens the administrator's token. A new one appears whole, because an empty file would lock all administrators out.</summary>
-    private static AdministratorToken OpenToken(string directory, ILogger logger)
+    private static AdministratorToken OpenToken(DataDirectory directory, ILogger logger)
     {
-        var files = new RetryingFileSystem(new PhysicalFileSystem());
-        var path = Path.Combine(directory, AdministratorToken.FileName);
+        var (files, path) = (directory.Files, Path.Combine(directory.FullPath, AdministratorToken.FileName));
         if (!files.FileExists(path))
         {
+            // AtomicFile would let the node repair the file, and so undo an operator's change of the token.
             var temporary = path + AtomicFile.TemporarySuffix;
             files.DeleteFile(temporary);
-            AdministratorToken.CreateFile(temporary);
-            using (var file = files.Open(temporary, OpenMode.Existing))
-                file.SyncData();
+            using (var file = files.Open(temporary, OpenMode.CreateNew))
+                file.WriteDurably(0, Encoding.ASCII.GetBytes(TenantTokens.NewToken() + Environment.NewLine));
             files.Rename(temporary, path);
-            files.SyncDirectory(directory);
+            files.SyncDirectory(directory.FullPath);
         }
 
-        return new AdministratorToken(directory, logger);
+        return new AdministratorToken(directory.FullPath, logger);
     }
 
     private static async Task StartAsync(WebApplication app, CancellationToken cancellation)
