@@ -23,7 +23,7 @@ public readonly record struct PlacementNode(ulong Number, bool IsDraining, bool 
 /// the replication factor vote. They are chosen by their zones, and then by the highest hash of group and node (rendezvous hashing: Thaler and
 /// Ravishankar, "Using name-based mappings to increase hit rates", 1998), which distributes votes evenly. Pure.
 /// Invariant: a change never reduces the number of voters below three, or below the replication factor if there are
-/// enough nodes. Only two voters become one, after the data groups (ReplicaPlacementProperties).
+/// enough nodes. Only two remaining voters become one, after the data groups (ReplicaPlacementProperties).
 /// Invariant: with fewer nodes than the replication factor, the current voters keep voting. The group must not depend
 /// on a second node alone (ReplicaPlacementProperties).
 /// Invariant: a disconnected node does not become a voter, and a voter does not lose its vote by being disconnected
@@ -77,8 +77,8 @@ public static class ReplicaPlacement
 
         var candidates = nodes.Where(n => !n.IsDraining && (n.IsConnected || voters.Contains(n.Number))).ToList();
         // Two voters stop at the loss of either. The node that the data groups depend on keeps the vote.
-        var needsOneVoter = voters.Count == 2 && map?.Groups.All(g => g.Replicas.Count != 2 || g.IsLost) is true
-            && nodes.Count(n => n.IsConnected && voters.Contains(n.Number)) == 2;
+        var needsOneVoter = (voters.Count == 2 || nodes.Count == 2) && nodes.Count(n => n.IsConnected && voters.Contains(n.Number)) == 2
+            && map?.Groups.All(g => g.IsLost || g.Replicas.Count(members.Contains) < 2) is true;
         var count = Math.Max(needsOneVoter ? 1 : Math.Min(voters.Count, SmallestFactor), VoterCount(candidates.Count, factor));
         var ranked = candidates
             .OrderByDescending(n => candidates.Count < factor && voters.Contains(n.Number))

@@ -31,9 +31,10 @@ public static class ReplicaPlanner
     /// <summary>Returns the next assignment; the given one if nothing should change now.</summary>
     /// <param name="map">Current assignment, with the replication factor.</param>
     /// <param name="nodes">Members of the cluster.</param>
-    public static GroupMap Next(GroupMap map, IReadOnlyList<PlacementNode> nodes)
+    /// <param name="highestNumber">Highest node number that the caller knows. A node up to it that is no member has left for good.</param>
+    public static GroupMap Next(GroupMap map, IReadOnlyList<PlacementNode> nodes, ulong highestNumber = 0)
     {
-        var plan = new Plan(map, nodes);
+        var plan = new Plan(map, nodes) { HighestNumber = highestNumber };
         plan.Repair();
         plan.Spread();
         plan.Balance();
@@ -96,6 +97,8 @@ public static class ReplicaPlanner
         }
 
         public List<DataGroup> Changed { get; } = [];
+
+        public ulong HighestNumber { get; init; }
 
         private ZoneLayout Zones => _map.Layout;
 
@@ -247,6 +250,9 @@ public static class ReplicaPlanner
         {
             // A lack of nodes does not reduce the number of replicas. A lower replication factor does.
             var replicas = Repaired(group, Math.Max(_replicaCount, Math.Min(group.Replicas.Count, _map.ReplicationFactor)));
+            // Two members that a larger cluster has left behind are a cluster of two.
+            if (_members.Count == 2 && _canHaveLearners && _connected.Count > 0 && replicas.Count > 2 && replicas.Max() <= HighestNumber)
+                replicas = replicas.FindAll(_members.Contains);
             // The second of two voters becomes a learner, or else keeps its vote.
             if (replicas.Count > 2 || FewestSpread == 1 || (group.Replicas.Count == 2 && !_canHaveLearners))
                 return replicas;

@@ -94,7 +94,7 @@ internal sealed class PlacementKeeper(
     {
         if (!ShouldPlan || _runtime.Meta.Leader != _self)
             return null;
-        var planned = ReplicaPlanner.Next(catalogue.WithReplicationFactor(map), nodes);
+        var planned = ReplicaPlanner.Next(catalogue.WithReplicationFactor(map), nodes, _runtime.Members.HighestNumber);
         return ReferenceEquals(planned, map) ? null : planned;
     }
 

@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
+using RaftKv.Consensus.Raft;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Node;
@@ -114,6 +115,24 @@ public sealed class TwoNodeTests
 
         await (await cluster.JoinAsync("n3")).FirstReady.WithPatience();
         await Wait.UntilAsync(() => cluster[1].Runtime.Views.All(v => ReplicaPlacement.IsHeldBy(v.Configuration, [1, 2, 4])));
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(3)]
+    public async Task Two_members_that_remain_of_three_get_the_same_roles(int factor)
+    {
+        await using var cluster = new TestCluster(3, o => (o.Groups, o.ReplicationFactor) = (3, factor));
+        await cluster.StartAllAsync();
+        await cluster.StopAsync(2);
+        await PassAsync(5);
+        // The entry of a give-up. That command needs a group that depends on the node.
+        await cluster[0].Members.Records.ChangeAsync(r => r.Without(r.Find("n3")!), default);
+        await cluster[0].Groups.SetReplicationFactorAsync(3);
+        await Wait.UntilAsync(() => cluster[0].Runtime.Meta.Configuration is { IsJoint: false, Voters.Count: 1 });
+        var voter = ReplicaId.NodeOf(cluster[0].Runtime.Meta.Configuration.Voters[0]);
+        await Wait.UntilAsync(() => cluster[0].Runtime.Views.Count(v => ReplicaPlacement.IsHeldBy(v.Configuration, [voter], 3 - voter))
+            == (factor == 1 ? 3 : 4));
     }
 
     [Fact]

@@ -55,6 +55,14 @@ public class TwoNodeProperties
         });
 
     [Fact]
+    public void The_votes_of_a_node_that_has_left_end_only_if_the_planner_knows_that()
+    {
+        var map = GroupMap.CreateFirst(2, 3).WithReplicationFactor(3);
+        Assert.Same(map, ReplicaPlanner.Next(map, Two, highestNumber: 2));
+        Assert.All(ReplicaPlanner.Next(map, Two, highestNumber: 3).Groups, g => Assert.Equal([1UL], g.Replicas));
+    }
+
+    [Fact]
     public void Nothing_changes_beside_a_node_that_would_delete_a_learner()
     {
         var cluster = new Model([[1, 2], [1]], [1, 2]);
