@@ -295,8 +295,8 @@ public sealed class RaftKvOptions
     public TimeSpan ReplaceLostNodesAfter { get; set => field = InRange(value); } = TimeSpan.FromMinutes(10);
 
     /// <summary>
-    /// Time for which a node with an empty data directory and without <see cref="Join"/> waits before it takes the place of the member with its
-    /// name. Defaults to 5 min. Allowed: 0 to 365 days.
+    /// Time for which an empty node without an address to join waits before it replaces the member with its name. Defaults to 5 min.
+    /// Allowed: 0 to 365 days.
     /// </summary>
     /// <remarks>
     /// A disk that is mounted late looks like a lost one, and the cluster refuses a replaced directory for good. If the data appears during the

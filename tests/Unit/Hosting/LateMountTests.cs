@@ -158,11 +158,11 @@ public sealed class LateMountTests
         Unmount(cluster, 0);
         var (start, path) = (Begin(cluster, 0), cluster.DirectoryOf(0));
         var names = Directory.GetFileSystemEntries($"{path}.disk").Select(entry => Path.GetFileName(entry));
-        File.Delete(Path.Combine(path, "lock"));
         foreach (var name in names.OrderBy(name => name is not ("identity" or "lock")))
         {
             await Wait.SimulatedAsync(TimeSpan.FromSeconds(2), default);
             Assert.False(start.IsCompleted);
+            File.Delete(Path.Combine(path, name));
             Directory.Move(Path.Combine($"{path}.disk", name), Path.Combine(path, name));
         }
 

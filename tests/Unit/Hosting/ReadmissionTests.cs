@@ -168,6 +168,7 @@ public sealed class ReadmissionTests
         await cluster[0].DefaultTenant.PutAsync("k", "old");
         await LoseAsync(cluster, 0);
         await LoseAsync(cluster, 1);
+        await Wait.UntilAsync(() => !cluster[2].Runtime.Meta.IsLeaderReachable);
         var first = cluster.Nodes[0] = new RaftKvNode(cluster.OptionsOf(0));
         var opening = first.Lifecycle.OpenAsync(NullLoggerFactory.Instance, default);
         await Wait.UntilAsync(() => first.DescribeReadiness().Reason!.EndsWith("stop that old member", StringComparison.Ordinal));

@@ -6,7 +6,7 @@ using RaftKv.Engine.Buffers;
 
 namespace RaftKv.Hosting.Node;
 
-/// <summary>Answers the rounds of other nodes for a node without a cluster. Any other request gets the empty answer, which means: try again.</summary>
+/// <summary>Answers the rounds of other nodes for a node without a cluster. Other requests get the empty answer: try again.</summary>
 /// <param name="self">This node.</param>
 /// <param name="founder">The identity of this node while it tries to found a cluster; null before that.</param>
 internal sealed class SearchAnswers(Candidate self, OwnIdentity? founder = null) : ITransportHandler, INodeOwner

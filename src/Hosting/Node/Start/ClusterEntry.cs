@@ -82,8 +82,8 @@ internal sealed class ClusterEntry(RaftKvOptions options, IFileSystem disk, Clie
         // A place in the cluster stays taken if the node cannot start, so its key and its directory are checked first.
         _ = options.ReadMasterKey();
         using var directory = new EmptyDirectory(_files, NodeStarter.LocksOf(disk), options.DataDirectory);
-        _rounds ??= new(
-            new(CandidateOf(options, port.Self.Address, Environment.GetEnvironmentVariable), options), options, port.Security, clock, _logger, onState);
+        var self = CandidateOf(options, port.Self.Address, Environment.GetEnvironmentVariable);
+        _rounds ??= new(new ClusterSearch(self, options), options, port.Security, clock, _logger, onState);
         var (search, provisional) = (_rounds.Search, DataDirectory.IdentifyProvisional(_files, options.DataDirectory));
         if (provisional is not null)
             search.Remember(provisional, DataDirectory.FindLastMembers(_files, options.DataDirectory));
