@@ -20,13 +20,32 @@ internal sealed class PeerRefusals
     public Func<bool> HasServed { get; set; } = static () => false;
 
     /// <summary>True if <see cref="TakeStrangersClaim"/> would return a claim.</summary>
-    public bool HasStrangersClaim => Volatile.Read(ref _strangersClaim) is not null;
+    public bool HasStrangersClaim
+    {
+        get
+        {
+            lock (_refusingPeers)
+                return _strangersClaim is not null;
+        }
+    }
 
     /// <summary>Notes that a node of another cluster takes this node for one of its members.</summary>
-    public void RecordStrangersClaim(string reason) => Volatile.Write(ref _strangersClaim, reason);
+    public void RecordStrangersClaim(string reason)
+    {
+        lock (_refusingPeers)
+            _strangersClaim = reason;
+    }
 
     /// <summary>Returns the reason of the latest such claim; null if there is no new one.</summary>
-    public string? TakeStrangersClaim() => Interlocked.Exchange(ref _strangersClaim, null);
+    public string? TakeStrangersClaim()
+    {
+        lock (_refusingPeers)
+        {
+            var claim = _strangersClaim;
+            _strangersClaim = null;
+            return claim;
+        }
+    }
 
     /// <summary>Notes that a peer has accepted this node's connection.</summary>
     public void OnConnected(ulong peer)

@@ -95,7 +95,7 @@ internal sealed class PeerPort : IDisposable
         new() { Listen = _endpoint, Bound = Interlocked.Exchange(ref _reserved, null) ?? Bind(), Security = Security };
 
     /// <summary>Lets a node without an identity answer join requests, until the result is disposed.</summary>
-    /// <inheritdoc cref="Listen" path="/exception"/>
+    /// <inheritdoc cref="Listen()" path="/exception"/>
     public IAsyncDisposable Answer(ITransportHandler handler, ILoggerFactory loggers)
     {
         if (INodeSimulator.Current is { } simulator)
@@ -106,7 +106,7 @@ internal sealed class PeerPort : IDisposable
     }
 
     /// <summary>Throws if the node could not listen.</summary>
-    /// <inheritdoc cref="Listen" path="/exception"/>
+    /// <inheritdoc cref="Listen()" path="/exception"/>
     public void CheckFree()
     {
         if (_reserved is null && INodeSimulator.Current is null)
