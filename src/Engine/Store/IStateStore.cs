@@ -91,7 +91,7 @@ public interface IStateStore : IDisposable
     /// <summary>True if a store that is short of space has used half of the rest. The shard then keeps its write-ahead log short.</summary>
     bool IsSpaceCritical => false;
 
-    /// <summary>True if whole spaces were dropped on a tight disk, and the store still has less data than before.</summary>
+    /// <summary>True if a store on the same disk has dropped a space with data since this one was last not short of space.</summary>
     bool HasDroppedData => false;
 
     /// <summary>

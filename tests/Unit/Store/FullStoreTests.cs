@@ -171,6 +171,25 @@ public sealed class FullStoreTests : IDisposable
         Assert.False(_store.Store.IsShortOfSpace);
     }
 
+    [Fact]
+    public void The_next_shortage_after_a_drop_has_its_margin_again()
+    {
+        _store.Put(0, StoreFixture.Value(0, 100));
+        _store.Checkpoint();
+        var needed = DiskBytes - _store.Store.MeasureRoom().UntilShort;
+        _store.Disk.Capacity = needed - (8 << 10);
+        _store.Store.MeasureRoom();
+        Clear();
+        foreach (var (spare, isShort) in new[] { (8 << 10, false), (-8 << 10, true), (8 << 10, true) })
+        {
+            _store.Disk.Capacity = needed + spare;
+            _store.Store.MeasureRoom();
+            Assert.Equal(isShort, _store.Store.IsShortOfSpace);
+        }
+
+        Assert.False(_store.Store.HasDroppedData);
+    }
+
     /// <summary>The write-ahead log prepares its next segments while the store fills the disk, as in a running node.</summary>
     [Fact]
     public void The_write_ahead_log_leaves_space_for_unwritten_records()

@@ -91,7 +91,7 @@ public sealed class FasterStateStore : IStateStore
         // A failure ends the store and its node, but not the application that embeds the node.
         foreach (var worker in new[] { _writer, _maintenance }.OfType<WorkerThread>())
             worker.OnFailure = e => _device.Fail(e);
-        _diskSpace = new DiskSpaceMonitor(files, directory, _reserve, options.LogHeadroomBytes);
+        _diskSpace = new DiskSpaceMonitor(files, directory, _reserve, options.LogHeadroomBytes, options.Drops);
         _keyFiles = new KeyFiles(files, directory, options, _device);
         _device.OnDamage = _keyFiles.OnDamage;
         _chains = new RecordChains(options, manifest);
@@ -428,9 +428,11 @@ public sealed class FasterStateStore : IStateStore
     /// <summary>Makes all records of a space garbage.</summary>
     internal void DropSpace(StoreSpace space)
     {
-        _diskSpace.OnDropping(LiveBytes);
+        var liveBefore = LiveBytes;
         _spaces.Remove(space.Incarnation);
         _usage.Remove(space.Usage);
+        if (LiveBytes < liveBefore)
+            _diskSpace.OnDropped();
         space.Usage.CopiedIndexBytes += space.Usage.IndexBytes;
         space.Keys.OnDropped();
     }

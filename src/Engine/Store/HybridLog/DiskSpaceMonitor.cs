@@ -11,13 +11,15 @@ namespace RaftKv.Engine.Store.HybridLog;
 /// (FullStoreTests, FullDiskTests).
 /// </remarks>
 /// <param name="logHeadroomBytes">See <see cref="FasterStoreOptions.LogHeadroomBytes"/>.</param>
-internal sealed class DiskSpaceMonitor(IFileSystem files, string directory, DiskReserve reserve, long logHeadroomBytes)
+/// <param name="drops">See <see cref="FasterStoreOptions.Drops"/>.</param>
+internal sealed class DiskSpaceMonitor(IFileSystem files, string directory, DiskReserve reserve, long logHeadroomBytes, DropCounter? drops = null)
 {
+    private readonly DropCounter _drops = drops ?? new();
     private volatile bool _isTight;
     private volatile bool _isShort;
 
-    // Live bytes before a space was dropped on a tight disk; 0 once the store has as many again, or the disk is no longer tight.
-    private long _liveBeforeDrop;
+    // Number of drops at the latest measurement that found no shortage.
+    private long _dropsBeforeShortage;
 
     /// <summary>True if garbage should be reclaimed at once: less than about twice the required space is free.</summary>
     public bool IsTight => _isTight;
@@ -32,7 +34,7 @@ internal sealed class DiskSpaceMonitor(IFileSystem files, string directory, Disk
     public bool IsCritical => !reserve.IsHeld || FreeBytes < RequiredBytes / 2;
 
     /// <inheritdoc cref="IStateStore.HasDroppedData"/>
-    public bool HasDroppedData => _liveBeforeDrop > 0;
+    public bool HasDroppedData => _drops.Count > _dropsBeforeShortage;
 
     /// <summary>Bytes that are free when all stores have written their memory, as last measured. Can be negative.</summary>
     public long FreeBytes { get; private set; } = long.MaxValue;
@@ -58,8 +60,8 @@ internal sealed class DiskSpaceMonitor(IFileSystem files, string directory, Disk
         return room with { UntilShort = Math.Min(room.UntilCritical, free - RequiredBytes), IsTight = _isTight };
     }
 
-    /// <summary>Notes that a store with these live bytes drops a space.</summary>
-    public void OnDropping(long liveBytes) => _liveBeforeDrop = Math.Max(_liveBeforeDrop, liveBytes);
+    /// <summary>Notes that the store has dropped a space with data.</summary>
+    public void OnDropped() => _drops.Increment();
 
     /// <summary>Measures the free space.</summary>
     /// <param name="unwritten">Bytes of the log that are in memory only.</param>
@@ -76,11 +78,11 @@ internal sealed class DiskSpaceMonitor(IFileSystem files, string directory, Disk
         _isTight = !reserve.IsHeld || free / 2 < needed + reserve.Bytes;
         BytesForCopies = _isTight ? FreeBytes + (reserve.IsHeld ? reserve.Bytes : 0) - (reserve.Bytes / 8) : FreeBytes;
 
-        if (!_isTight || liveBytes >= _liveBeforeDrop)
-            _liveBeforeDrop = 0;
         // The limit for leaving the state is higher, so that it does not change with every write. But dropped data, such as the copy of a
         // cancelled move, can only give back the space that it has taken.
         _isShort = !reserve.IsHeld || free < (_isShort && !HasDroppedData ? needed + reserve.Bytes / 2 : needed);
+        if (!_isShort)
+            _dropsBeforeShortage = _drops.Count;
         if (!_isTight)
             reserve.Resize(free, liveBytes);
     }

@@ -91,6 +91,9 @@ public sealed record FasterStoreOptions
     /// </summary>
     public ConcurrentDictionary<string, Func<long>>? UnwrittenBytesByStore { get; init; }
 
+    /// <summary>Shared by all stores on the same disk, because a drop in one ends the shortage of all. Null if there is only one.</summary>
+    public DropCounter? Drops { get; init; }
+
     /// <summary>Encrypts the store; null for a plain one. Fixed when the store is created.</summary>
     public KeyRing? Keys { get; init; }
 

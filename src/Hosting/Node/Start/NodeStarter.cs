@@ -92,6 +92,7 @@ internal static class NodeStarter
             MaxIndexBytes = budgetOfStore / 8,
             LogHeadroomBytes = SegmentsAhead * options.LogSegmentBytes,
             UnwrittenBytesByStore = neighbours,
+            Drops = new(),
             IsSynchronous = simulator is not null,
         };
         TcpTransport? transport = null;
