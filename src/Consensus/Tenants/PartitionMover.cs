@@ -78,6 +78,12 @@ public sealed class PartitionMover : Operation
 
     private const long StepTime = 5_000_000_000, RetryAfter = 20_000_000, LongestPause = 1_000_000_000;
 
+    /// <summary>
+    /// Nanoseconds for which records are sent again to a full disk, before the copy is dropped. A store that refuses writes takes a checkpoint
+    /// every 10 s, which can end the shortage. Clients' writes are refused meanwhile too.
+    /// </summary>
+    private const long DiskShortageGrace = 12_000_000_000;
+
     /// <summary>Nanoseconds between two attempts for which a node has no room: the first pause, which doubles up to the longest.</summary>
     private const long FirstShortagePause = 10_000_000_000, LongestShortagePause = 600_000_000_000;
 
@@ -111,6 +117,9 @@ public sealed class PartitionMover : Operation
     private long _pausedUntil = long.MinValue;
     private long _shortagePause = FirstShortagePause;
     private volatile Refusal? _shortage;
+
+    // Time at which a full disk first refused the present step; null if none has.
+    private long? _refusedAt;
 
     // Bytes that the present transfer has sent in its first copy, and as changes.
     private long _copiedBytes;
@@ -235,8 +244,13 @@ public sealed class PartitionMover : Operation
 
         if (IsRefusedAs(RefusalKind.NoMemory) || (IsRefusedAs(RefusalKind.DiskFull) && _step is Step.WriteRecords or Step.WriteChanges))
         {
-            PauseForShortage();
-            return;
+            _shortage = Refusal;
+            _refusedAt ??= _executor.Now;
+            if (IsRefusedAs(RefusalKind.NoMemory) || _executor.Now - _refusedAt >= DiskShortageGrace)
+            {
+                PauseForShortage();
+                return;
+            }
         }
 
         if (_executor.Now >= _pausedUntil)
@@ -248,6 +262,8 @@ public sealed class PartitionMover : Operation
             // Clients go on writing keys while the release waits for a transaction.
             if (_step == Step.Release && _executor.Now - _targets[0].ShiftKnownAt > 10 * ShiftValidFor)
                 MeasureTimes(Step.Release);
+            else if (_step == Step.ReadHistory && _history.TryReadLess(_executor.Now))
+                SubmitStep(Step.ReadHistory);
             else
                 Submit(_executor.Now + RetryAfter);
             return;
@@ -271,7 +287,6 @@ public sealed class PartitionMover : Operation
     /// <summary>Begins a new transfer, which drops the records that were sent. Otherwise they would keep the node short of room.</summary>
     private void PauseForShortage()
     {
-        _shortage = Refusal;
         Volatile.Write(ref _unresponsiveGroup, Route.Group);
         _pausedUntil = _executor.Now + _shortagePause;
         _shortagePause = Math.Min(2 * _shortagePause, LongestShortagePause);
@@ -343,6 +358,7 @@ public sealed class PartitionMover : Operation
         _collections = new SplitCollections(isSelective: _targets.Length > 1 && BeginExportCommand.MarksRenames(result));
         if (transfer.Phase != PartitionPhase.Released)
         {
+            _history.SinceRevision = result.Revision;
             SubmitStep(Step.AskTime);
             return;
         }
@@ -481,6 +497,12 @@ public sealed class PartitionMover : Operation
     {
         var isKnown = Status == OperationStatus.Completed && new CommandResult(Result.Span).Status == ResultStatus.Ok;
         var history = isKnown ? new CommandResult(Result.Span).Body : [];
+        if (isKnown && _history.TryReadMore(history))
+        {
+            SubmitStep(Step.ReadHistory);
+            return;
+        }
+
         for (var i = 0; i < _targets.Length; i++)
         {
             _targets[i].History.Clear();
@@ -544,7 +566,7 @@ public sealed class PartitionMover : Operation
             _last = behind;
         }
 
-        _step = step;
+        (_step, _refusedAt) = (step, null);
         Command.Clear();
         Encode(step, _targets[_targetIndex], Command);
         Kind = step is Step.ReadRecords or Step.ReadChanges or Step.ReadHistory ? OperationKind.Read : OperationKind.Write;

@@ -120,7 +120,8 @@ public sealed partial class TenantDirectory
     /// partition moves to the group that the ring names. Returns when the move is complete.
     /// </summary>
     /// <remarks>
-    /// Requests for the partition wait for some milliseconds at the end. A partition that moves can be sent to another
+    /// Requests for the partition wait at the end, while its last changes and up to 4 MiB of history for watches are
+    /// sent. On a slow network that can take seconds. A partition that moves can be sent to another
     /// group. Name its present group to take back a move or a split that waits for a group without a leader. While a
     /// partition of a tenant is pinned, the tenant's Redis databases stay in their groups too.
     /// </remarks>

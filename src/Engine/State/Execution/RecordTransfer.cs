@@ -181,15 +181,16 @@ internal sealed class RecordTransfer(IGroupState state, RecordWriter records, Co
     {
         var (users, listed) = (new Space(partition, Keyspace.User), new Space(partition, Keyspace.Changes));
         var expired = new HashSet<byte[]>(BytesComparer.Instance);
+        var lookup = expired.GetAlternateLookup<ReadOnlySpan<byte>>();
         for (var entries = new ChangedEntries(changes); entries.MoveNext();)
         {
             for (var keys = new ChangedKeys(entries.Changes); keys.MoveNext();)
             {
                 // The last change of a key decides.
                 if (keys.Kind == ChangeKind.Expired)
-                    expired.Add(keys.Key.ToArray());
-                else
-                    expired.Remove(keys.Key.ToArray());
+                    lookup.Add(keys.Key);
+                else if (expired.Count > 0)
+                    lookup.Remove(keys.Key);
             }
         }
 

@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
@@ -388,6 +389,29 @@ public sealed class PartitionMoverTests : IDisposable
         Assert.Null(Watch(2, oldest));
     }
 
+    /// <summary>The link carries 1.5 MB within the time of an attempt. The history has 4 MB from before the move.</summary>
+    [Theory]
+    [InlineData(2)]
+    [InlineData(7)]
+    public void A_slow_link_still_carries_the_changes_since_the_start_of_the_move(int changes)
+    {
+        var position = 0UL;
+        for (var i = 0; i < 40; i++)
+            position = Do(static into => PutCommand.Encode(into, "k"u8, new byte[100_000])).Revision;
+        var slow = new SlowHistory(_groups)
+        {
+            MaxBytes = 1_500_000,
+            BeforeImport = () =>
+            {
+                for (var i = 0; i < changes; i++)
+                    Do(static into => PutCommand.Encode(into, "k"u8, new byte[100_000]));
+            },
+        };
+        Assert.Equal(MoveOutcome.Moved, slow.Move());
+        Assert.Equal(changes, Watch(2, position)?.Count);
+        Assert.InRange(slow.Now / 1_000_000, 1_000, 1_100);
+    }
+
     public void Dispose() => _groups.Dispose();
 
     private static MoveOutcome Move(IOperationExecutor executor, PartitionMoveRecord move, int longestCommand)
@@ -520,6 +544,9 @@ public sealed class PartitionMoverTests : IDisposable
 
         public bool IsWithoutLeader { get; init; }
 
+        /// <summary>A read that asks for more bytes always times out.</summary>
+        public uint MaxBytes { get; init; } = uint.MaxValue;
+
         /// <summary>Runs once, before the first records arrive.</summary>
         public Action? BeforeImport { get; set; }
 
@@ -540,7 +567,7 @@ public sealed class PartitionMoverTests : IDisposable
             while (_waiting is { } operation)
             {
                 _waiting = null;
-                Now = Math.Min(operation.Deadline, Math.Max(AnswersAfter, operation.NotBefore));
+                Now = IsTooLarge(operation) ? operation.Deadline : Math.Min(operation.Deadline, Math.Max(AnswersAfter, operation.NotBefore));
                 if (Now < operation.Deadline)
                 {
                     groups.Submit(operation);
@@ -563,10 +590,12 @@ public sealed class PartitionMoverTests : IDisposable
                 before();
             }
 
-            if (kind == CommandKind.ReadHistory && AnswersAfter > Now)
+            if (kind == CommandKind.ReadHistory && (AnswersAfter > Now || IsTooLarge(operation)))
                 _waiting = operation;
             else
                 groups.Submit(operation);
         }
+
+        private bool IsTooLarge(Operation read) => BinaryPrimitives.ReadUInt32LittleEndian(read.Command.Span[^4..]) > MaxBytes;
     }
 }

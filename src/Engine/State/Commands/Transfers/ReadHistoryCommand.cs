@@ -28,6 +28,9 @@ public static class ReadHistoryCommand
         into.WriteUInt32(maxBytes);
     }
 
+    /// <summary>Returns the revision after which the changes of a result begin. The result must be Ok.</summary>
+    public static ulong SinceOf(ReadOnlySpan<byte> body) => BinaryPrimitives.ReadUInt64LittleEndian(body);
+
     private static bool TryApply(CommandContext context, ReadOnlySpan<byte> body)
     {
         var reader = new ByteReader(body);
