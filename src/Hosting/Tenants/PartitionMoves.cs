@@ -265,6 +265,13 @@ internal sealed class PartitionMoves(Catalogue catalogue, GroupRequests requests
             var change = TenantChange.Of(move.Tenant, record);
             update.Put(key, (record with { TargetPartitionCount = 0 }).Write()).Put(change.Key, change.Write());
         }
+        else if (record.Partitions[index].IsPlaced
+            && (await partitions.CurrentRingAsync(cancellationToken).ConfigureAwait(false)) is var (ring, _)
+            && ring.GroupOf(move.Partition) == move.From)
+        {
+            // The mark was set for the new group. It would keep the partition from following the ring.
+            update.Put(key, record.With(index, record.Partitions[index] with { IsPlaced = false }).Write());
+        }
 
         await catalogue.TryWriteAsync(update, cancellationToken).ConfigureAwait(false);
         return stays;

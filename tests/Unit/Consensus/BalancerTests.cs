@@ -98,6 +98,20 @@ public sealed class BalancerTests
     }
 
     [Fact]
+    public void A_learner_needs_room_like_a_voter()
+    {
+        var map = _model.Map.With([.. _model.Map.Groups.Select(group => group with { Replicas = [1], Learner = 2 })]);
+        var (rooms, history) = (new NodeRooms(), new LoadHistory());
+        LoadReport[] reports = [new(1, false, 1, GiB, GiB, []), new(2, false, 1, GiB, DiskRoom: 0, [])];
+        rooms.Add(reports);
+        history.Add(reports, map.DefaultRoute.Group);
+        var tenant = _model.Add(0, group: 2);
+        var layout = new ClusterLayout(map, [(tenant.Name, tenant.Record)], history, rooms, new(), node => $"n{node}");
+        Assert.Equal(2UL, layout.FindFullNode(1, layout.Partitions[0].Load));
+        Assert.True(layout.LacksRoomFor(layout.Partitions[0], copies: 1));
+    }
+
+    [Fact]
     public void A_pin_covers_the_databases_of_its_tenant()
     {
         var owner = _model.Add(4_000, group: 2);

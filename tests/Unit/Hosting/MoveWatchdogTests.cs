@@ -1,8 +1,11 @@
 using System.Runtime.CompilerServices;
+using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Consensus.Tenants.Balancing;
 using RaftKv.Engine.Budgets;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.Store;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
@@ -117,6 +120,92 @@ public sealed class MoveWatchdogTests : IAsyncLifetime
         await Wait.SimulatedAsync(2 * Limits.Stall, default);
         Assert.Equal((_to, Keys), (await GroupOfAsync("shop"), CountCopied()));
         Assert.Empty(Node.Describe().Balancing?.Actions ?? []);
+    }
+
+    /// <summary>The leader of the meta group keeps its room. Otherwise it would hand over, and the next one would begin the copy again.</summary>
+    [Fact]
+    public async Task An_operators_move_keeps_its_copy_during_each_passing_shortage()
+    {
+        var others = _cluster.Nodes.Where(node => node != Planner).ToList();
+        await Node.Tenants.BeginMoveAsync("shop", 0, _to);
+        for (var (shortages, copied) = (0, 0L); shortages < 3; shortages++)
+        {
+            await Wait.UntilAsync(() => CountCopied() > copied);
+            others.ForEach(node => SetShort(node, true));
+            await Wait.SimulatedAsync(TimeSpan.FromSeconds(8), default);
+            Assert.InRange(CountCopied(), copied + 1, Keys - 1);
+            copied = CountCopied();
+            SetShort(false);
+        }
+
+        await Wait.UntilAsync(async () => await GroupOfAsync("shop") == _to);
+    }
+
+    /// <summary>The test releases the partition, so the mover does not know of it, as if its answer were on the way.</summary>
+    [Fact]
+    public async Task A_move_whose_partition_was_released_is_not_reported_as_taken_back()
+    {
+        await StopTargetAsync();
+        await PlaceAsync("shop");
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(10), default);
+        var (requests, route) = (Node.Parts.Tenants.Requests, (await Node.Parts.Catalogue.FindTenantAsync("shop", default))!.Partitions[0].Route);
+        var (_, order) = await Node.Parts.Catalogue.FindMoveAsync(PartitionMoveRecord.KeyOf(route.Partition), default);
+        await requests.SendAsync(route, OperationKind.Write, into => BeginExportCommand.Encode(into, _to, order), default);
+        var number = _cluster.Nodes.Where(node => node.IsRunning).SelectMany(node => node.Node.Runtime.Shards)
+            .SelectMany(shard => shard.Context.Replicas).Where(replica => replica.Group == _from).Max(replica => replica.Machine.Applied.Index);
+        // The number of a transfer is the log index of its beginning.
+        var released = await requests.SendAsync(route, OperationKind.Write, into => ReleaseCommand.Encode(into, number, 1 << 20), default);
+        Assert.Equal(ResultStatus.Ok, released.Status);
+        await Wait.SimulatedAsync(Limits.Stall + Limits.Interval, default);
+        Assert.StartsWith("the move of tenant shop goes on", Assert.Single(Node.Describe().Balancing!.Actions).Text, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_move_is_not_reported_as_taken_back_while_its_old_group_does_not_answer()
+    {
+        foreach (var number in ReplicasOf(_from).Take(2).ToList())
+            await _cluster.Nodes.Single(node => node.Number == number).KillAsync();
+        await PlaceAsync("shop");
+        await Wait.SimulatedAsync(2 * Limits.Stall, default);
+        Assert.StartsWith("the cluster tries to take back", Assert.Single(Node.Describe().Balancing!.Actions).Text, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_partition_whose_move_was_taken_back_follows_the_ring_only_if_it_did_before(bool wasPlaced)
+    {
+        if (wasPlaced)
+        {
+            await PlaceAsync("shop");
+            await Wait.UntilAsync(async () => await GroupOfAsync("shop") == _to && !await Node.Tenants.ListMovesAsync().AnyAsync());
+            (_from, _to) = (_to, _from);
+        }
+
+        await PlaceAsync("shop");
+        SetShort(true);
+        await AssertTakenBackAsync("is taken back");
+        Assert.Equal(wasPlaced, (await Node.Parts.Catalogue.FindTenantAsync("shop", default))!.Partitions[0].IsPlaced);
+    }
+
+    [Fact]
+    public async Task The_shortage_of_a_learner_ends_a_move_and_its_absence_prevents_the_next()
+    {
+        await _cluster.DisposeAsync();
+        _cluster = await PatientCluster.StartAsync(2, options => (options.Groups, options.Balancing) = (2, Limits));
+        await Wait.UntilAsync(() => Node.Runtime.Groups.Groups.All(group => group.Learner != 0));
+        await Node.Tenants.CreateAsync("shop");
+        for (var i = 0; i < Keys; i++)
+            await Node.Tenants.Open("shop").PutAsync($"k{i}", new string('x', 100_000));
+        _from = await GroupOfAsync("shop");
+        var target = Node.Runtime.Groups.Groups.First(group => group.Number != _from);
+        var learner = _cluster.Nodes.Single(node => node.Number == target.Learner);
+        SetShort(learner, true);
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(4), default);
+        Assert.True(await TryPlaceAsync("shop", target.Number));
+        await AssertTakenBackAsync($"because node {learner.Name} is short of disk space$");
+        await learner.KillAsync();
+        await Wait.UntilAsync(() => Node.Describe().Balancing!.Wait == $"node {learner.Name} is not connected");
     }
 
     [Theory]

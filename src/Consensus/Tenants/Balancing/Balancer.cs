@@ -29,7 +29,9 @@ internal sealed class Balancer(BalanceLimits limits, Func<ulong, string> nameOf)
     {
         _history.Add(reports, map.DefaultRoute.Group);
         _rooms.Add(reports);
-        _shards = reports.Sum(report => report.Shards);
+        // The shards of a node that is only a learner cannot lead the halves of a split.
+        var learners = map.Groups.Select(group => group.Learner).Except(map.Groups.SelectMany(group => group.Replicas)).ToHashSet();
+        _shards = reports.Where(report => !learners.Contains(report.Node)).Sum(report => report.Shards);
         _samplesSinceMove++;
         _overloadedSamples++;
     }
@@ -58,7 +60,7 @@ internal sealed class Balancer(BalanceLimits limits, Func<ulong, string> nameOf)
             return;
         }
 
-        foreach (var node in map.Find(move.To)?.Replicas ?? [])
+        foreach (var node in map.Find(move.To)?.ListHolders() ?? [])
             _rooms.Reserve(node, _history.LoadOf(move.Partition).Copy);
     }
 

@@ -78,7 +78,7 @@ internal sealed class ClusterLayout
     /// <summary>Returns a node of a group that has no room for two copies of a partition now; 0 if all have.</summary>
     public ulong FindFullNode(uint group, in PartitionLoad load)
     {
-        var replicas = Map.Find(group)!.Replicas;
+        var replicas = Map.Find(group)!.ListHolders();
         for (var i = 0; i < replicas.Count; i++)
         {
             if (!_rooms.HasRoom(replicas[i], load.Copy, copies: 2))
@@ -90,5 +90,5 @@ internal sealed class ClusterLayout
 
     /// <summary>True if a node of a partition has had no room for some more copies of it in any of the latest reports.</summary>
     public bool LacksRoomFor(LoadedPartition partition, int copies) =>
-        Map.Find(partition.Group)!.Replicas.Any(node => !_rooms.HasHadRoom(node, partition.Load.Copy, copies));
+        Map.Find(partition.Group)!.ListHolders().Any(node => !_rooms.HasHadRoom(node, partition.Load.Copy, copies));
 }

@@ -80,7 +80,7 @@ internal sealed partial class BalanceKeeper(
     {
         var map = runtime.Groups;
         var groups = map.Groups.Where(group => !group.IsGivenUp(runtime.Members)).ToList();
-        var holders = groups.SelectMany(group => group.Replicas).Distinct().Order().ToList();
+        var holders = groups.SelectMany(group => group.ListHolders()).Distinct().Order().ToList();
         var found = holders.Select(reports.Find).OfType<LoadReport>().ToList();
         var gap = FindGap(groups, holders, found);
         _missedSamples = gap is null ? 0 : _missedSamples + (isSampleDue ? 1 : 0);

@@ -25,6 +25,10 @@ internal sealed record BalanceRecord(IReadOnlyList<RecordedAction> Actions, Reco
 
     public BalanceRecord With(RecordedAction action) => this with { Actions = [.. Actions.TakeLast(MaxActions - 1), action], Wait = null };
 
+    /// <summary>Returns the record with another text for one of its actions.</summary>
+    public BalanceRecord WithOutcome(RecordedAction action, string text) =>
+        this with { Actions = [.. Actions.Select(a => (a.Time, a.Text) == (action.Time, action.Text) ? a with { Text = text } : a)] };
+
     /// <summary>Returns the partitions whose moves have begun or were taken back within a time, whichever way the clock was set.</summary>
     public HashSet<uint> FindResting(DateTimeOffset now, TimeSpan rest) =>
         [.. Actions.Where(action => (now - action.Time).Duration() < rest).Select(action => action.Partition)];

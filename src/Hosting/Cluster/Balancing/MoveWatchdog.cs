@@ -16,6 +16,7 @@ namespace RaftKv.Hosting.Cluster.Balancing;
 /// <remarks>
 /// Invariant: the tenant's record tells whose move it is, so any leader takes back the moves of an earlier one (<c>MoveWatchdogTests</c>).
 /// Invariant: a move that an operator or the ring has asked for is never taken back (<c>MoveWatchdogTests</c>).
+/// Invariant: a move is reported as taken back only after its old group has confirmed that (<c>MoveWatchdogTests</c>).
 /// </remarks>
 internal sealed partial class MoveWatchdog(
     TenantParts tenants, PartitionKeeper keeper, LoadReports reports, NodeRuntime runtime, BalanceLimits limits, ILogger logger) : IKeeper
@@ -62,7 +63,7 @@ internal sealed partial class MoveWatchdog(
     private string? FindTrouble(PartitionMoveRecord move)
     {
         // A majority commits the records without the node that is short, so the mover alone would not notice it.
-        foreach (var node in move.Targets.SelectMany(target => runtime.Groups.Find(target.Group)?.Replicas ?? []))
+        foreach (var node in move.Targets.SelectMany(target => runtime.Groups.Find(target.Group)?.ListHolders() ?? []))
         {
             if (reports.Find(node) is { } report && (report.DiskRoom < 0 || report.MemoryRoom < 0))
                 return $"node {runtime.Members.NameOf(node)} is short of {(report.DiskRoom < 0 ? "disk space" : "memory")}";
@@ -95,19 +96,32 @@ internal sealed partial class MoveWatchdog(
             return;
         var cancelled = present.Cancel(tenant.Record);
         var name = LoadedPartition.NameOf(move.Tenant, tenant.Record, tenant.Record.IndexOf(move.Partition));
-        var text = $"the {(present.Halves.Count > 0 ? "split" : "move")} of {name} is taken back, because {reason}";
+        var subject = $"the {(present.Halves.Count > 0 ? "split" : "move")} of {name}";
         var time = DateTimeOffset.FromUnixTimeMilliseconds(runtime.TimeOf(NodeConfiguration.MetaGroup).Now);
+        var attempt = new RecordedAction(time, move.Tenant, $"the cluster tries to take back {subject}, because {reason}", move.Partition);
         var update = new CatalogueUpdate().Require(tenant.Key, tenant.Revision)
             .Require(key, revision).Put(key, cancelled.Write())
             .Require(BalanceRecord.Key, stored?.Revision ?? 0)
-            .Put(BalanceRecord.Key, (stored?.Record ?? BalanceRecord.Empty).With(new(time, move.Tenant, text, move.Partition)).Write());
+            .Put(BalanceRecord.Key, (stored?.Record ?? BalanceRecord.Empty).With(attempt).Write());
         var order = await Catalogue.TryWriteAsync(update, cancellationToken).ConfigureAwait(false);
         if (order == 0)
             return;
         _watched = new(_watched) { [move.Partition] = _watched[move.Partition] with { IsTakenBack = true } };
-        LogTakenBack(logger, text);
+        LogTakenBack(logger, attempt.Text);
         // The keeper does this too, but only after its next report. Until then the copy would grow.
-        await tenants.Moves.TryKeepAsync(cancelled, order, cancellationToken).ConfigureAwait(false);
+        var outcome = await tenants.Moves.TryKeepAsync(cancelled, order, cancellationToken).ConfigureAwait(false)
+            ? $"{subject} is taken back, because {reason}"
+            : $"{subject} goes on although {reason}, because its old group has handed it over already";
+        LogTakenBack(logger, outcome);
+        await Catalogue.UpdateAsync(RecordOutcomeAsync, cancellationToken).ConfigureAwait(false);
+
+        async Task<bool> RecordOutcomeAsync(CatalogueUpdate change)
+        {
+            if (await Catalogue.ReadAsync(BalanceRecord.Key, BalanceRecord.Read, cancellationToken).ConfigureAwait(false) is not { } latest)
+                return false;
+            change.Require(BalanceRecord.Key, latest.Revision).Put(BalanceRecord.Key, latest.Record.WithOutcome(attempt, outcome).Write());
+            return true;
+        }
     }
 
     /// <param name="Progress">The highest <see cref="PartitionMover.Progress"/> of its attempts on this node.</param>
