@@ -49,11 +49,15 @@ public sealed record DataGroup(uint Number, int Weight, IReadOnlyList<ulong> Fir
     /// <summary>True if an operator has named the leader, and that node must hold the group.</summary>
     internal bool IsLeaderNamed => Replicas.Contains(Leader);
 
-    /// <summary>True if a node may vote, or must vote. False for the <see cref="Learner"/>, which can neither lead nor repair the group.</summary>
+    /// <summary>True if a node may vote, or must vote. During a change that includes learners, which the record does not tell from voters.</summary>
     public bool IsOn(ulong node) => Replicas.Contains(node) || Former.Contains(node);
 
     /// <summary>True if a node holds a replica or must hold one, with or without a vote.</summary>
     public bool HasCopyOn(ulong node) => IsOn(node) || (Learner != 0 && Learner == node);
+
+    /// <summary>True if a node is the only voter, or may be so at some step of the current change.</summary>
+    internal bool MayVoteAlone(ulong node) =>
+        (Replicas is [var only] && only == node) || (Former.Contains(node) && (Former.Count <= 2 || Replicas.Count == 1));
 
     /// <summary>
     /// True if some nodes are a majority of the voters. During a move only the group knows its voters. The result is then true if the nodes

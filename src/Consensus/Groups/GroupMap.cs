@@ -152,6 +152,25 @@ public sealed class GroupMap
     /// <summary>Returns the number of groups whose only voter is a node.</summary>
     public int CountSoleVotes(ulong node) => Groups.Count(g => g.Replicas is [var only] && only == node);
 
+    /// <summary>
+    /// True if another member can lead a group, and so can send its state to a node that has lost it. A learner cannot. False if the records
+    /// leave that open.
+    /// </summary>
+    /// <param name="group">A data group or the meta group.</param>
+    internal bool CanOthersRepair(uint group, ulong node, Membership members)
+    {
+        if (Find(group) is { } found)
+            return !found.MayVoteAlone(node) && members.Members.Any(m => m.Number != node && found.IsOn(m.Number));
+        // No record has the voters of the meta group. Its only voter is that of the data groups, unless those have one replica anyway.
+        return ReplicationFactor == 1 ? members.Members.Count > 2
+            : members.Members.Count > 1 && !Groups.Any(g => !g.IsLost && g.MayVoteAlone(node));
+    }
+
+    /// <summary>Returns a group of a store for which <see cref="CanOthersRepair"/> is false; null if there is none.</summary>
+    internal uint? FindUnrepairable(int store, int stores, ulong node, Membership members) => Groups.Select(g => g.Number)
+        .Append(NodeConfiguration.MetaGroup)
+        .Where(g => NodeConfiguration.ShardOf(g, stores) == store && !CanOthersRepair(g, node, members)).Select(g => (uint?)g).FirstOrDefault();
+
     /// <summary>Returns the next map, with new or changed groups.</summary>
     /// <exception cref="ArgumentException">See the constructor.</exception>
     public GroupMap With(params IReadOnlyList<DataGroup> groups) =>

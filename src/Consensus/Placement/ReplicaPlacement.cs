@@ -16,6 +16,9 @@ public readonly record struct PlacementNode(ulong Number, bool IsDraining, bool 
 
     /// <summary>True if the node runs another version, or may return to one. A leader of 0.6 or earlier removes the learner of its group.</summary>
     public bool IsUpgrading { get; init; }
+
+    /// <summary>True if the node can receive a copy now.</summary>
+    internal bool IsAvailable => IsConnected && !IsDraining;
 }
 
 /// <summary>
@@ -78,7 +81,8 @@ public static class ReplicaPlacement
         var candidates = nodes.Where(n => !n.IsDraining && (n.IsConnected || voters.Contains(n.Number))).ToList();
         // Two voters stop at the loss of either. The node that the data groups depend on keeps the vote.
         var needsOneVoter = (voters.Count == 2 || nodes.Count == 2) && nodes.Count(n => n.IsConnected && voters.Contains(n.Number)) == 2
-            && map?.Groups.All(g => g.IsLost || g.Replicas.Count(members.Contains) < 2) is true;
+            && !nodes.Any(n => n is { IsConnected: true, IsUpgrading: true })
+            && map?.Groups.All(g => g.IsLost || g.Replicas.Union(g.Former).Count(members.Contains) < 2) is true;
         var count = Math.Max(needsOneVoter ? 1 : Math.Min(voters.Count, SmallestFactor), VoterCount(candidates.Count, factor));
         var ranked = candidates
             .OrderByDescending(n => candidates.Count < factor && voters.Contains(n.Number))
@@ -113,8 +117,9 @@ public static class ReplicaPlacement
     /// <param name="isConnected">Returns whether the leader is connected to a node.</param>
     /// <param name="zones">Null for no zones.</param>
     /// <param name="learner">Node that should keep a replica without a vote (<see cref="ChooseLearner"/>); 0 for none.</param>
+    /// <param name="awaitsLearner">True if no replica may leave yet (<see cref="AwaitsLearner"/>).</param>
     public static IReadOnlyList<(ConfigurationStep Step, ulong Node)> NextChange(Configuration current, IReadOnlyList<ulong> replicas,
-        ulong leader, Func<ulong, bool> isConnected, ZoneLayout? zones = null, ulong learner = 0)
+        ulong leader, Func<ulong, bool> isConnected, ZoneLayout? zones = null, ulong learner = 0, bool awaitsLearner = false)
     {
         if (current.IsJoint || current.Voters.Count == 0)
             return [];
@@ -124,10 +129,13 @@ public static class ReplicaPlacement
         var missing = holders.Except(voters).Except(learners).Where(isConnected).ToList();
         if (missing.Count > 0)
             return [.. missing.Select(n => (ConfigurationStep.AddLearner, n))];
-        var gone = learners.Except(holders).ToList();
-        if (gone.Count > 0)
-            return [.. gone.Select(n => (ConfigurationStep.Remove, n))];
+        if (awaitsLearner)
+            return [];
         var added = replicas.Except(voters).ToList();
+        var gone = learners.Except(holders).ToList();
+        // The learner of a single voter stays until the further voters have the data.
+        if (gone.Count > 0 && (voters.Count > 1 || replicas.Count == 1))
+            return [.. gone.Select(n => (ConfigurationStep.Remove, n))];
         // A leader that stayed beside its replacement would give their zone two of four votes. It resigns after the change instead.
         var shouldLeaderStay = replicas.Any(voters.Contains)
             && (zones is null || !zones.SurvivesZoneLoss(replicas) || zones.SurvivesZoneLoss([.. replicas, leader]));
@@ -143,29 +151,32 @@ public static class ReplicaPlacement
 
     /// <summary>
     /// Returns the node that keeps a spare copy of a data group; 0 for none. A group that has one voter for lack of nodes keeps it on
-    /// another member that the current change names.
+    /// another member that the current change names. If none of those can receive a copy, the most complete one stays.
     /// </summary>
     /// <param name="factor">The replication factor.</param>
-    public static ulong ChooseLearner(DataGroup group, int factor, Configuration current, IReadOnlyList<PlacementNode> nodes) =>
+    /// <param name="caughtUp">Nodes whose learners are known to have the data.</param>
+    public static ulong ChooseLearner(
+        DataGroup group, int factor, Configuration current, IReadOnlyList<PlacementNode> nodes, IReadOnlyList<ulong>? caughtUp = null) =>
         group.Former.Count == 0 || group.Replicas.Count > 1 || factor < SmallestFactor ? group.Learner
         : nodes.Where(n => group.Former.Contains(n.Number) && n.Number != group.Replicas[0])
-            .OrderByDescending(n => n is { IsConnected: true, IsDraining: false })
-            .ThenByDescending(n => current.MemberOn(n.Number) != 0)
+            .OrderByDescending(n => n.IsAvailable)
+            .ThenByDescending(n => HasData(n.Number, current, caughtUp ?? []))
+            // An older replica has a lower id.
+            .ThenBy(n => current.MemberOn(n.Number) is not 0 and var id ? id : ulong.MaxValue)
             .Select(n => n.Number).FirstOrDefault();
+
+    /// <summary>True if a change waits for its learner to get the data. It never waits for a node that is away or about to leave.</summary>
+    /// <param name="learner">Result of <see cref="ChooseLearner"/>.</param>
+    /// <param name="caughtUp">Nodes whose learners are known to have the data.</param>
+    public static bool AwaitsLearner(Configuration current, ulong learner, IReadOnlyList<ulong> caughtUp, IReadOnlyList<PlacementNode> nodes) =>
+        nodes.Any(n => n.Number == learner && n.IsAvailable) && !HasData(learner, current, caughtUp);
 
     /// <summary>True if the change of a data group can end. The nodes that are then neither voter nor learner delete their copies.</summary>
     /// <param name="committed">Committed configuration.</param>
     /// <param name="learner">Result of <see cref="ChooseLearner"/>.</param>
-    /// <param name="isCaughtUp">True if that learner has the data.</param>
-    public static bool IsMoveComplete(DataGroup group, Configuration committed, ulong learner, bool isCaughtUp, IReadOnlyList<PlacementNode> nodes)
-    {
-        if (learner == 0 || isCaughtUp)
-            return IsHeldBy(committed, group.Replicas, learner);
-        // A learner that is away or about to leave is awaited only if another member would delete its copy.
-        return nodes.Where(n => group.Former.Contains(n.Number) && n.Number != group.Replicas[0]).ToList()
-                is [{ IsConnected: false } or { IsDraining: true }]
-            && (IsHeldBy(committed, group.Replicas, learner) || IsHeldBy(committed, group.Replicas));
-    }
+    /// <param name="awaitsLearner">Result of <see cref="AwaitsLearner"/>.</param>
+    public static bool IsMoveComplete(DataGroup group, Configuration committed, ulong learner, bool awaitsLearner) =>
+        !awaitsLearner && (IsHeldBy(committed, group.Replicas, learner) || IsHeldBy(committed, group.Replicas));
 
     /// <summary>True if exactly these nodes vote, and no other node than a given learner has a replica.</summary>
     /// <param name="current">Current configuration.</param>
@@ -184,6 +195,9 @@ public static class ReplicaPlacement
 
         return true;
     }
+
+    private static bool HasData(ulong node, Configuration current, IReadOnlyList<ulong> caughtUp) =>
+        current.MemberOn(node) is not 0 and var id && (current.IsVoter(id) || caughtUp.Contains(node));
 
     internal static ulong RendezvousHash(uint group, ulong node)
     {

@@ -8,6 +8,8 @@ namespace RaftKv.Consensus.Placement;
 /// leaders of the groups carry it out. Pure.
 /// Invariant: a group loses replicas only if the replication factor is reduced, not because nodes are missing (ReplicaPlannerProperties).
 /// Invariant: while only two nodes can hold a group, one of them votes, and the other one is its learner (TwoNodeProperties).
+/// Invariant: a change towards one voter ends before the group gets more voters or another learner. Otherwise nodes that never voted would
+/// count as its old voters (TwoNodeProperties).
 /// Invariant: balancing ends. Without repairs, replicas move only to better zones, or if one node has two groups more than another, or
 /// clearly more load (ReplicaPlannerProperties).
 /// Invariant: each group ends in the best zones that the connected nodes allow, and balancing moves it to no worse ones (ZoneProperties).
@@ -70,6 +72,7 @@ public static class ReplicaPlanner
         private readonly HashSet<ulong> _members;
         private readonly HashSet<ulong> _eligible;
         private readonly HashSet<ulong> _connected;
+        private readonly HashSet<ulong> _running;
         private readonly HashSet<ulong> _metaVoters;
         private readonly List<DataGroup> _movable;
         private readonly Dictionary<ulong, int> _groupCounts;
@@ -90,9 +93,9 @@ public static class ReplicaPlanner
             _replicaCount = ReplicaPlacement.VoterCount(nodes.Count(n => !n.IsDraining), map.ReplicationFactor);
             _canHaveLearners = map.ReplicationFactor >= ReplicaPlacement.SmallestFactor
                 && !nodes.Any(n => n is { IsConnected: true, IsUpgrading: true });
-            var running = nodes.Where(n => n.IsConnected).Select(n => n.Number).ToHashSet();
-            _movable = [.. map.Groups.Where(g => g.HasMajorityAmong(running.Contains))];
-            var moving = map.Groups.Where(g => !g.IsLost && 2 * g.Former.Count(running.Contains) > g.Former.Count).ToList();
+            _running = [.. nodes.Where(n => n.IsConnected).Select(n => n.Number)];
+            _movable = [.. map.Groups.Where(g => g.HasMajorityAmong(_running.Contains))];
+            var moving = map.Groups.Where(g => !g.IsLost && 2 * g.Former.Count(_running.Contains) > g.Former.Count).ToList();
             (_moving, _movingLoad) = (moving.Count, moving.Sum(g => g.Load));
         }
 
@@ -124,7 +127,7 @@ public static class ReplicaPlanner
             return
                 from held in _movable
                 where held.Former.Count > 0 || CanMove(held)
-                let voters = held.Former.Count > 0 ? held.Former : held.Replicas
+                let voters = held.Former.Count > 0 && held.Replicas.Count > 1 ? held.Former : held.Replicas
                 let repaired = Repaired(held)
                 let target = (CanImprove ? FindBetterZones(held with { Replicas = repaired }) : null) ?? repaired
                 where target.Except(voters).All(_connected.Contains)
@@ -139,7 +142,9 @@ public static class ReplicaPlanner
                 // too.
                 if (group.Former.Count == 0 && !CanMove(group))
                     continue;
-                var replicas = Repaired(group);
+                // A change towards one voter can end while that node runs. Otherwise another single node takes its place.
+                var replicas = group is not { Former.Count: > 0, Replicas: [var voter] } ? Repaired(group)
+                    : _running.Contains(voter) ? [voter] : Repaired(group, 1);
                 if (!replicas.SequenceEqual(group.Replicas))
                     Move(group, replicas);
             }
@@ -193,13 +198,12 @@ public static class ReplicaPlanner
         /// <summary>Gives each group with one voter a spare copy on another node. An old copy stays until a new one is complete.</summary>
         public void PlaceLearners()
         {
-            foreach (var group in _movable.Where(g => g.Replicas.Count == 1 && !Changed.Exists(c => c.Number == g.Number)))
+            foreach (var group in _movable.Where(g => g is { Replicas.Count: 1, Former.Count: 0 } && !Changed.Exists(c => c.Number == g.Number)))
             {
-                var present = group.Former.Append(group.Learner).Except(group.Replicas);
-                var added = _canHaveLearners && !present.Any(_eligible.Contains) && _connected.Contains(group.Replicas[0])
+                var added = _canHaveLearners && !_eligible.Contains(group.Learner) && _connected.Contains(group.Replicas[0])
                     ? Rank(_connected.Except(group.Replicas), group.Number).FirstOrDefault() : 0;
                 var isObsolete = group.Learner != 0 && (FewestSpread == 1 || !_members.Contains(group.Learner));
-                if ((added != 0 || isObsolete) && (group.Former.Count > 0 || CanMove(group)))
+                if ((added != 0 || isObsolete) && CanMove(group))
                     Move(group, group.Replicas, added);
             }
         }

@@ -86,6 +86,9 @@ public sealed class RaftCore
 
     public bool IsConfigurationCommitted => _state.IsConfigurationCommitted;
 
+    /// <summary>Log index from which the current configuration is in force.</summary>
+    internal ulong ConfigurationIndex => _state.Configurations.CurrentIndex;
+
     /// <summary>
     /// End of the leader lease on the local monotonic clock, exclusive; <see cref="long.MinValue"/> without a lease.
     /// Before that time a local read is linearizable once the state machine has applied <see cref="CommitIndex"/>.

@@ -9,7 +9,7 @@ namespace RaftKv.Hosting.Cluster;
 
 /// <summary>Takes a member out of the cluster. Thread-safe. The steps for a draining member:</summary>
 /// <remarks>
-/// 1. Its votes move to other nodes.
+/// 1. Its votes and spare copies move to other nodes.
 /// 2. It is told of its removal, and is unready for its drain time. Load balancers send its clients elsewhere while it can still serve them.
 /// 3. One entry checks that it holds no group, and removes it.
 /// </remarks>
@@ -59,7 +59,7 @@ internal sealed partial class MemberRemoval(MemberRecords records, NodeLink link
             }
 
             // With 0 the member keeps its data: it has a replica of a group that is given up, or this node has never met it.
-            var emptied = map.Groups.Any(g => g.IsOn(number)) ? 0
+            var emptied = map.Groups.Any(g => g.HasCopyOn(number) && g.IsGivenUp(record.ToMembership())) ? 0
                 : number == Self ? link.Node.Own.Current.Incarnation : link.Node.Peers?.IncarnationOf(number) ?? 0;
             return record.Without(member with { EmptiedIncarnation = emptied });
         }
@@ -121,9 +121,12 @@ internal sealed partial class MemberRemoval(MemberRecords records, NodeLink link
     /// <summary>Returns the reason why the votes of a draining member cannot move now, as a part of a sentence; null if none is known.</summary>
     public string? FindObstacle(MemberRecord member, MembersRecord record, GroupMap map)
     {
-        var held = Majorities.GroupsOn(member.Number, map, record.ToMembership()).ToList();
+        var held = ListAwaited(member.Number, record, map).ToList();
         if (held.FindAll(g => !g.HasMajorityAmong(Runtime.IsConnected)) is [_, ..] leaderless)
             return Majorities.Explain(leaderless, Runtime);
+        if (held.Exists(g => g.Learner == member.Number)
+            && record.Members.Any(m => Runtime.IsConnected(m.Number) && PlacementKeeper.IsUpgrading(Runtime, m.Number)))
+            return "its spare copies move only when all nodes run the same version";
         var targets = record.Members.Where(m => !m.Drains).ToList();
         var away = targets.FindAll(m => !Runtime.IsConnected(m.Number));
         bool IsNewIn(DataGroup group, MemberRecord m) => group.Replicas.Contains(m.Number) && !group.Former.Contains(m.Number);
@@ -145,9 +148,17 @@ internal sealed partial class MemberRemoval(MemberRecords records, NodeLink link
         "node {node} was removed, because it has been unreachable for {hours} h and holds no replica; if it returns, it joins again")]
     private static partial void AbsentRemoved(ILogger logger, string node, long hours);
 
-    /// <summary>Returns null if the member has no votes. The catalogue names the holders of a group until they have dropped it.</summary>
+    /// <summary>Returns the groups that a member must hand over. Its spare copy counts only if a connected node can take it.</summary>
+    private IEnumerable<DataGroup> ListAwaited(ulong member, MembersRecord record, GroupMap map)
+    {
+        var members = record.ToMembership();
+        var successors = record.Members.Where(m => m.Number != member && !m.Drains && Runtime.IsConnected(m.Number)).ToList();
+        return map.Groups.Where(g => g.HasCopyOn(member) && !g.IsGivenUp(members) && (g.IsOn(member) || successors.Exists(m => !g.IsOn(m.Number))));
+    }
+
+    /// <summary>Returns null if the member can leave. The catalogue names the holders of a group until they have dropped it.</summary>
     private string? FindWait(ulong member, MembersRecord record, GroupMap map) =>
-        Majorities.GroupsOn(member, map, record.ToMembership()).Select(g => g.Number).ToList() is [_, ..] held
+        ListAwaited(member, record, map).Select(g => g.Number).ToList() is [_, ..] held
             ? $"other nodes are taking over {GroupNames.Of(held)}"
             : Majorities.Votes(member, Runtime.Meta.Configuration) ? "it still votes in the meta group"
             : IsMetaCurrent() ? null : "this node's replica of the meta group is catching up";

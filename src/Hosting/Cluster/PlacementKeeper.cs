@@ -44,6 +44,10 @@ internal sealed class PlacementKeeper(
         NodeConfiguration.MetaGroup, current, [.. nodes.Select(n => n with { IsDraining = n.IsDraining || n.IsLost })], MetaVoters,
         members.HighestNumber, map);
 
+    /// <inheritdoc cref="PlacementNode.IsUpgrading"/>
+    public static bool IsUpgrading(NodeRuntime runtime, ulong member) =>
+        runtime.FeatureLevel < LearnerLevel || runtime.ProgramOf(member) != runtime.ProgramOf(runtime.Configuration.Self);
+
     // Without contact to the meta group, the node's list of members can be out of date.
     public bool IsDue(KeeperRound round) => _runtime.Meta.IsLeaderReachable && DescribeMembers() is { } nodes
         && (HasToPlan(nodes) || NextChanges(nodes).Any() || FindCompletedMoves(nodes).Any());
@@ -120,9 +124,10 @@ internal sealed class PlacementKeeper(
         var (map, current) = (_runtime.Groups, view.Configuration);
         if (map.Find(view.Group) is not { } group)
             return [];
-        var learner = ReplicaPlacement.ChooseLearner(group, map.ReplicationFactor, current, nodes);
+        var learner = ReplicaPlacement.ChooseLearner(group, map.ReplicationFactor, current, nodes, view.CaughtUpLearners);
         return ReplicaPlacement.IsHeldBy(current, group.Replicas, learner) ? []
-            : ReplicaPlacement.NextChange(current, group.Replicas, _self, _runtime.IsConnected, map.Layout, learner);
+            : ReplicaPlacement.NextChange(current, group.Replicas, _self, _runtime.IsConnected, map.Layout, learner,
+                ReplicaPlacement.AwaitsLearner(current, learner, view.CaughtUpLearners, nodes));
     }
 
     private IReadOnlyList<(ConfigurationStep Step, ulong Node)> NextChangeOfMeta(Configuration current, IReadOnlyList<PlacementNode> nodes)
@@ -150,8 +155,8 @@ internal sealed class PlacementKeeper(
         {
             if (view.Leader != _self || view.CommittedConfiguration is not { } held || map.Find(view.Group) is not { Former.Count: > 0 } group)
                 continue;
-            var learner = ReplicaPlacement.ChooseLearner(group, map.ReplicationFactor, held, nodes);
-            if (ReplicaPlacement.IsMoveComplete(group, held, learner, view.CaughtUpLearners.Contains(learner), nodes))
+            var learner = ReplicaPlacement.ChooseLearner(group, map.ReplicationFactor, held, nodes, view.CaughtUpLearners);
+            if (ReplicaPlacement.IsMoveComplete(group, held, learner, ReplicaPlacement.AwaitsLearner(held, learner, view.CaughtUpLearners, nodes)))
                 yield return (group, learner);
         }
     }
@@ -179,7 +184,7 @@ internal sealed class PlacementKeeper(
             .. members.Members.Select(m => new PlacementNode(m.Number, drained.Contains(m.Number), _runtime.IsConnected(m.Number), IsLost(m.Number))
             {
                 VotesInMeta = Majorities.Votes(m.Number, _runtime.Meta.Configuration),
-                IsUpgrading = _runtime.FeatureLevel < LearnerLevel || _runtime.ProgramOf(m.Number) != _runtime.ProgramOf(_self),
+                IsUpgrading = IsUpgrading(_runtime, m.Number),
             }),
         ];
     }

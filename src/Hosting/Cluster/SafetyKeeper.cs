@@ -66,7 +66,8 @@ internal sealed class SafetyKeeper : IKeeper
         ];
         // A growth that is only interrupted is awaited again when it goes on.
         var wanted = ReplicaPlacement.VoterCount(nodes.Count(n => !n.IsDraining), map.ReplicationFactor);
-        var lacksVoters = map.Groups.Any(g => !g.IsGivenUp(members) && (g.Former.Count > 0 ? g.Former : g.Replicas).Count < wanted);
+        var lacksVoters = map.Groups.Any(g => !g.IsGivenUp(members)
+            && (g is { Former.Count: > 0, Replicas.Count: > 1 } ? g.Former : g.Replicas).Count < wanted);
         (_runtime.Readiness.AwaitedGroups, _isDone) = (awaited, awaited.Count == 0 && !lacksVoters);
     }
 

@@ -30,6 +30,26 @@ public sealed class OnlyReplicaTests
         Assert.Equal(group, directory.FindGroupWithoutOtherReplica(0));
     }
 
+    /// <summary>The second store has the data group, and the first one the meta group.</summary>
+    [Theory]
+    [InlineData("1", "", false)]
+    [InlineData("1", "12", false)]
+    [InlineData("1", "123", false)]
+    [InlineData("2", "12", false)]
+    [InlineData("123", "1", false)]
+    [InlineData("123", "12", false)]
+    [InlineData("123", "2", true)]
+    [InlineData("124", "123", true)]
+    [InlineData("2", "", true)]
+    public void A_node_that_may_be_the_only_voter_cannot_be_repaired(string replicas, string former, bool canBeRepaired)
+    {
+        static ulong[] Nodes(string digits) => [.. digits.Select(n => (ulong)(n - '0'))];
+
+        using var directory = Open(members: 4, groups: 1);
+        Assert.True(directory.Groups.TryReplace(directory.Groups.Current.With(DataGroup.New(1, 1, Nodes(replicas)) with { Former = Nodes(former) })));
+        Assert.All([0, 1], store => Assert.Equal(canBeRepaired, directory.FindGroupWithoutOtherReplica(store) is null));
+    }
+
     private static DataDirectory Open(int members, int groups)
     {
         var disk = new MemoryDisk();

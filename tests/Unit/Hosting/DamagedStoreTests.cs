@@ -63,6 +63,19 @@ public sealed class DamagedStoreTests
         Assert.Equal(before, Contents(cluster.DirectoryOf(0)));
     }
 
+    [Fact]
+    public async Task The_only_voter_of_two_nodes_is_refused_with_an_empty_store()
+    {
+        await using var cluster = new TestCluster(2, o => (o.Shards, o.RetainedLogBytes) = (1, 0));
+        await cluster.StartAllAsync();
+        await Wait.UntilAsync(() => cluster[0].Runtime.Views.All(v => v.Configuration is { Voters.Count: 1, IsJoint: false }));
+        await FillAsync(cluster);
+        await StopWithTwoCheckpointsAsync(cluster, 0);
+        Engine.Store.Checkpoints.DamagedStore.SetAside(new Engine.Io.PhysicalFileSystem(), Path.Combine(cluster.DirectoryOf(0), "store-0"));
+        var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => cluster.StartAsync(0));
+        Assert.Contains("no other node has them", refusal.Message, StringComparison.Ordinal);
+    }
+
     [Theory]
     [InlineData(3)]
     [InlineData(1)]

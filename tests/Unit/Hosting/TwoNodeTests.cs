@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Raft;
@@ -103,6 +104,39 @@ public sealed class TwoNodeTests
         await other.Members.RemoveAsync(drained.Name).WithPatience();
         await Wait.UntilAsync(() => other.Runtime.Views.All(v => ReplicaPlacement.IsHeldBy(v.Configuration, [other.Running.Number])));
         Assert.Equal("2", (await other.DefaultTenant.GetAsync("k"))?.Text);
+    }
+
+    [Fact]
+    public async Task The_removal_of_a_learner_waits_until_its_successor_has_all_groups()
+    {
+        await using var cluster = await StartAsync(o => (o.Groups, o.DrainTime) = (4 * ReplicaPlanner.MaxMovingGroups, TimeSpan.Zero));
+        await cluster[0].Members.DrainAsync("n2");
+        await cluster.JoinAsync("n3");
+        await Wait.UntilAsync(() => cluster[0].Runtime.IsConnected(3));
+        await cluster[0].Members.RemoveAsync("n2").WithPatience();
+        // The node's own list of groups can be older than the catalogue.
+        await cluster[0].Members.Records.ChangeAsync(
+            (record, map) =>
+            {
+                Assert.All(map.Groups, g => Assert.Equal(3UL, g.Learner));
+                return Task.FromResult(record);
+            },
+            default);
+    }
+
+    [Fact]
+    public async Task The_health_check_is_degraded_until_the_first_spare_copy_is_complete()
+    {
+        await using var cluster = new TestCluster(1);
+        await cluster.StartAllAsync();
+        await cluster[0].Groups.SetReplicationFactorAsync(3);
+        await cluster[0].Members.Records.ChangeAsync(r => r with { Members = [.. r.Members, new MemberRecord(2, "away", "127.0.0.1:1")] }, default);
+        await PassAsync(5);
+        var check = new ReplicasHealthCheck(cluster[0]);
+        Assert.EndsWith("the spare copy is not complete", (await check.CheckHealthAsync(new())).Description, StringComparison.Ordinal);
+
+        await cluster.JoinAsync("n2");
+        await Wait.UntilAsync(async () => (await check.CheckHealthAsync(new())).Status == HealthStatus.Healthy);
     }
 
     [Fact]

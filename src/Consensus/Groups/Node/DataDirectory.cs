@@ -227,18 +227,12 @@ public sealed class DataDirectory : IDisposable
         }
     }
 
-    /// <summary>Returns a group that has a replica on this node only; null if there is none.</summary>
+    /// <summary>Returns a group that no other node can repair; null if there is none.</summary>
     internal uint? FindGroupWithoutOtherReplica() =>
         Enumerable.Range(0, Stores).Select(FindGroupWithoutOtherReplica).FirstOrDefault(group => group is not null);
 
-    /// <summary>Returns a group of a store that has a replica on this node only; null if there is none.</summary>
-    internal uint? FindGroupWithoutOtherReplica(int store)
-    {
-        var members = Members.Current.Members.Select(m => m.Number).Where(number => number != Identity.Number).ToList();
-        return Groups.Current.Groups.Where(g => members.TrueForAll(m => !g.IsOn(m))).Select(g => g.Number)
-            .Concat(members.Count == 0 ? [NodeConfiguration.MetaGroup] : [])
-            .Where(g => NodeConfiguration.ShardOf(g, Stores) == store).Select(g => (uint?)g).FirstOrDefault();
-    }
+    /// <summary>Returns a group of a store that no other node can repair; null if there is none.</summary>
+    internal uint? FindGroupWithoutOtherReplica(int store) => Groups.Current.FindUnrepairable(store, Stores, Identity.Number, Members.Current);
 
     /// <summary>Records the feature level of the cluster; durable on return.</summary>
     /// <exception cref="DiskFullException">There is no space; nothing changed.</exception>

@@ -119,7 +119,7 @@ internal sealed class ReplicaSet(NodeConfiguration configuration, GroupList list
         var replica = ReplicaRecovery.Recover(shard.Context, group, known, new Configuration { Voters = firstVoters }, stores[shard.Number], log);
         // The replica would wait for its state forever, and the first write would drop the segments that were left out.
         if (!isRunning && replica.Halt is not null && log.Recovery.LeftOutDamage is { } damage
-            && !shard.Context.Members.Members.Any(m => m.Number != configuration.Self && Map.Find(group)?.IsOn(m.Number) is not false))
+            && !Map.CanOthersRepair(group, configuration.Self, shard.Context.Members))
             throw new InvalidDataException($"the write-ahead log is damaged: {damage}, and no other node has group {group}. "
                 + $"What to do: {Advice.Restore}");
         replica.View.IsNew |= isRunning;

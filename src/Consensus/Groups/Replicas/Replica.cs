@@ -648,7 +648,7 @@ internal sealed class Replica : IReplicaAccess
         View.Unwilling = [.. followers.Where(f => f.Status.CanLead == false).Select(f => f.Node)];
         View.Lags = [.. followers.Select(f => (f.Node, Math.Max(0, (long)Core.CommitIndex - (long)f.Status.MatchIndex)))];
         View.CaughtUpLearners = Core.Configuration.Learners.Count == 0 ? []
-            : [.. Core.Configuration.Learners.Where(learner => !_replicaChanges.IsCatchingUp(learner)).Select(ReplicaId.NodeOf)];
+            : [.. Core.Configuration.Learners.Where(_replicaChanges.HasCopy).Select(ReplicaId.NodeOf)];
     }
 
     private static bool IsSkip(ReadOnlySpan<byte> command) => SkipEntryCommand.TryReadCommand(command, out _);

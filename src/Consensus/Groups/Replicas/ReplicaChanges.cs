@@ -116,8 +116,11 @@ internal sealed class ReplicaChanges(Replica replica, ShardContext context)
             End(OperationStatus.OutcomeUnknown, refusal.Reason);
     }
 
+    /// <summary>True if a learner lacks few entries, and none up to the latest configuration. A few entries can hold all data.</summary>
+    public bool HasCopy(ulong id) => !IsCatchingUp(id) && Core.StatusOf(id).MatchIndex >= Core.ConfigurationIndex;
+
     /// <summary>True if a replica lacks too many committed entries to become a voter.</summary>
-    public bool IsCatchingUp(ulong id) => Core.StatusOf(id).MatchIndex == 0 || Core.StatusOf(id).MatchIndex + MaxLag < Core.CommitIndex;
+    private bool IsCatchingUp(ulong id) => Core.StatusOf(id).MatchIndex == 0 || Core.StatusOf(id).MatchIndex + MaxLag < Core.CommitIndex;
 
     private void End(OperationStatus status, string? reason)
     {

@@ -13,7 +13,7 @@ namespace RaftKv.Consensus.Groups.Replicas;
 /// 1. A store that is ahead of its log contains an installed snapshot whose log start was not written: it is written
 /// now.
 /// 2. A store behind the log's start has lost the state before it. The replica asks its leader for the state. If this
-/// node is the only member, the store is refused.
+/// node is the only voter, the store is refused.
 /// 3. A store whose group is missing in the log is refused: the log was lost.
 /// </remarks>
 internal static class ReplicaRecovery
@@ -39,7 +39,9 @@ internal static class ReplicaRecovery
             recovered = log.ResolveStart(group, applied.Index, applied.Term);
         var isOnlyVoter = context.Configuration.IsOnlyVoter;
         var isStateLost = applied.Index < recovered.StartIndex;
-        if (isStateLost && (isOnlyVoter || context.Members.Members.Count == 1))
+        var self = recovered.Replica != 0 ? recovered.Replica : context.Configuration.Self;
+        // A learner drops its state to make room for a snapshot. The records may not tell it from the only voter, but it never votes for itself.
+        if (isStateLost && (isOnlyVoter || context.Members.Members.Count == 1 || (recovered.Vote == self && LacksRepair(context, group))))
             throw new InvalidDataException($"the store holds group {group} up to entry {applied.Index}, "
                 + $"but the log begins after {recovered.StartIndex}: the entries between are lost, and no other node has them. "
                 + $"What to do: {Advice.Restore}");
@@ -61,7 +63,6 @@ internal static class ReplicaRecovery
             };
         }
 
-        var self = recovered.Replica != 0 ? recovered.Replica : context.Configuration.Self;
         var begin = Math.Max(applied.Index, recovered.StartIndex);
         var initial = new RaftInitialState
         {
@@ -86,6 +87,10 @@ internal static class ReplicaRecovery
             context.WallClocks.Memory.OnRecovered(group, core.LastTimestamp);
         return replica;
     }
+
+    /// <summary>False for a group that is given up, which must not keep the node from serving the others.</summary>
+    private static bool LacksRepair(ReplicaContext context, uint group) => context.Groups.Find(group)?.IsGivenUp(context.Members) is not true
+        && !context.Groups.CanOthersRepair(group, context.Configuration.Self, context.Members);
 
     private static ulong TermAt(WalRecoveredGroup group, ulong index)
     {

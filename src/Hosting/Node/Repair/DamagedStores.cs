@@ -14,7 +14,7 @@ namespace RaftKv.Hosting.Node;
 /// <remarks>
 /// A group without a state needs no mark on disk: the log's start and the store's position show it, also to earlier versions, which refuse the
 /// directory.
-/// Invariant: a store is replaced only if the log was opened, and each of its groups has a replica on another node (DamagedStoreTests).
+/// Invariant: a store is replaced only if the log was opened, and other nodes can repair each of its groups (DamagedStoreTests).
 /// </remarks>
 internal sealed class DamagedStores(OpenNode open, IFileSystem files, ILogger logger) : IKeeper
 {

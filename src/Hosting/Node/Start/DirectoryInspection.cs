@@ -103,11 +103,13 @@ internal sealed class DirectoryInspection
         Check("peers", () => PeerRegistry.Open(_files, Path.Combine(_path, PeerRegistry.Format.Name)), FromPeers);
         Check("starts", () => StartRegistry.Begin(_files, Path.Combine(_path, StartRegistry.Format.Name), 1).Dispose(), FromPeers);
         _report.Members = [.. members?.Members.Select(m => m.Name) ?? []];
-        // Without the list, the remedy must not assume that other nodes have the data.
-        var hasPeers = members is { Members.Count: > 1 };
+        // Without the lists, the remedy must not assume that other nodes have the data.
+        bool CanOthersRepair(int store) =>
+            members is not null && groups is not null && groups.FindUnrepairable(store, stores, identity.Number, members) is null;
+        var hasPeers = Enumerable.Range(0, stores).All(CanOthersRepair);
         var log = ReadLog(identity, hasPeers);
         for (var store = 0; store < stores; store++)
-            ReadStore(store, hasPeers && !IsOnlyHolder(store, stores, identity.Number, members!, groups), log);
+            ReadStore(store, CanOthersRepair(store), log);
         foreach (var group in log?.Values.Where(g => g.LastIndex > 0 && !_applied.ContainsKey(g.Group)) ?? [])
             AddGroup(group.Group, group, default, 0, 0, null);
         _report.Groups.Sort((a, b) => a.Group.CompareTo(b.Group));
@@ -125,10 +127,6 @@ internal sealed class DirectoryInspection
         if (refusal is not null)
             _report.Findings.Add(refusal);
     }
-
-    private static bool IsOnlyHolder(int store, int stores, ulong self, Membership members, GroupMap? groups) =>
-        groups is null || groups.Groups.Any(g => NodeConfiguration.ShardOf(g.Number, stores) == store && g.IsOn(self)
-            && !members.Members.Any(m => m.Number != self && g.IsOn(m.Number)));
 
     private (NodeIdentity Identity, int Stores, int Level)? ReadIdentity()
     {

@@ -93,7 +93,8 @@ internal static class StatusCommand
                 Cell.Number(group.Term),
                 group.IsElsewhere ? new("-", Fit.Number) : Cell.Number(group.Commit),
                 group.IsElsewhere ? new("-", Fit.Number) : Cell.Number(group.Applied),
-                string.Join(' ', group.Voters),
+                group is { Voters: [var voter], Learners.Count: > 0 } ? $"{voter} (learner: {string.Join(' ', group.Learners)})"
+                    : string.Join(' ', group.Voters),
                 DescribeClock(group.TimeAheadMs));
         console.WriteTable(groups);
         if (cluster.Zones is not null)

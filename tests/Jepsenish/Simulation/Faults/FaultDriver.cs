@@ -472,6 +472,9 @@ internal sealed class FaultDriver(Cluster cluster)
             return true;
         }
 
+        // A node that may be the only voter of a moving group refuses to start with a damaged store.
+        if (process.Node.Directory.FindGroupWithoutOtherReplica() is not null)
+            return false;
         cluster.End(machine, Death.Kill);
         Later(fault.For, () => cluster.StartNode(machine));
         return machine.DamageStores(cluster.Places.Groups.Prepend(0u));

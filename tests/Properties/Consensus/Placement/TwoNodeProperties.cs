@@ -35,24 +35,49 @@ public class TwoNodeProperties
         Assert.All(cluster.Configurations.Values, c => Assert.True(ReplicaPlacement.IsHeldBy(c, [voter], 3 - voter)));
     });
 
-    /// <summary>The model checks each deletion. Nodes change their state at any step, also during a move.</summary>
+    /// <summary>The model checks each deletion and majority. Nodes change their state at any step, also during a copy.</summary>
     [SeededProperty(1_000)]
-    public Property No_step_deletes_the_last_spare_copy() =>
-        Prop.ForAll(Arb.From(Starts), Arb.From(Gen.ArrayOf(Events.Zip(Gen.Choose(1, 4)), 8)), (start, events) =>
+    public Property No_step_deletes_the_last_spare_copy_and_no_absent_learner_holds_up_a_change() =>
+        Prop.ForAll(Arb.From(Starts), Arb.From(Gen.ArrayOf(Events.Zip(Gen.Choose(1, 4)).Zip(Gen.Elements(true, false)), 8)), (start, events) =>
         {
             var cluster = new Model(start.Groups, start.Meta);
-            var members = 2;
-            foreach (var (nodes, steps) in events)
+            PlacementNode[] all = Two;
+            foreach (var ((nodes, steps), copies) in events)
             {
-                members = Math.Max(members, nodes.Length);
-                var away = Enumerable.Range(1, members).Skip(nodes.Length).Select(n => new PlacementNode((ulong)n, false, false));
+                all = [.. nodes, .. all.Skip(nodes.Length).Select(n => new PlacementNode(n.Number, false, false))];
                 for (var step = 0; step < steps; step++)
-                    cluster.Step([.. nodes, .. away]);
+                    cluster.Step(all, copies);
             }
 
-            cluster.Settle([.. Enumerable.Range(1, members).Select(n => new PlacementNode((ulong)n, false, true))]);
-            Assert.All(cluster.Configurations.Values, c => Assert.Equal(members == 2 ? (1, 1) : (3, 0), (c.Voters.Count, c.Learners.Count)));
+            cluster.Settle(all);
+            cluster.Settle([.. all.Select(n => new PlacementNode(n.Number, false, true))]);
+            Assert.All(cluster.Configurations.Values, c => Assert.Equal(all.Length == 2 ? (1, 1) : (3, 0), (c.Voters.Count, c.Learners.Count)));
         });
+
+    [Fact]
+    public void A_group_keeps_its_majority_if_a_node_joins_during_a_copy_and_the_new_learner_dies()
+    {
+        var cluster = StartToReplaceLearner();
+        cluster.Step([Two[0], Lost(2), new(3, false, true), new(4, false, true)], copies: false);
+        cluster.Settle([Two[0], Lost(2), Lost(3), new(4, false, true), new(5, false, true)]);
+        Assert.Equal([1UL, 4UL, 5UL], cluster.Configurations[1].Voters);
+    }
+
+    [Fact]
+    public void The_old_learner_stays_if_its_successor_dies_during_the_copy()
+    {
+        var cluster = StartToReplaceLearner();
+        Assert.Equal([2UL, 3UL], cluster.Configurations[1].Learners);
+        cluster.Settle([Two[0], Lost(2), Lost(3)]);
+        Assert.Equal(2UL, cluster.Map.Groups[0].Learner);
+    }
+
+    [Fact]
+    public void The_meta_group_keeps_two_voters_until_the_data_groups_have_one()
+    {
+        var map = new GroupMap(1, 1, 3, [DataGroup.New(1, 1, [1, 2]).MoveTo([1])]);
+        Assert.Empty(ReplicaPlacement.NextChange(0, new Configuration { Voters = [1, 2] }, Two, 5, 2, map));
+    }
 
     [Fact]
     public void The_votes_of_a_node_that_has_left_end_only_if_the_planner_knows_that()
@@ -76,6 +101,8 @@ public class TwoNodeProperties
     {
         var cluster = new Model([[holder], [holder]], [1, 2]);
         cluster.Settle([.. Two.Select(n => n with { IsUpgrading = true })]);
+        Assert.Equal([1UL, 2UL], cluster.Meta.Voters);
+        cluster.Settle(Two);
         Assert.Equal([holder], cluster.Meta.Voters);
     }
 
@@ -91,10 +118,28 @@ public class TwoNodeProperties
         Assert.Equal((0UL, 2), moving.Groups.Select(g => (g.Learner, g.Former.Count)).Single());
     }
 
-    /// <summary>Replicas have the ids of their nodes. A connected replica catches up in the step after the one that has added it.</summary>
+    private static PlacementNode Lost(ulong number) => new(number, false, false, true);
+
+    private static Model StartToReplaceLearner()
+    {
+        var cluster = new Model([[1]], [1]);
+        cluster.Settle(Two);
+        for (var step = 0; step < 3; step++)
+            cluster.Step([Two[0], Lost(2), new(3, false, true)], copies: false);
+        return cluster;
+    }
+
+    /// <summary>Configurations name nodes. A connected replica catches up in the first step with copies after the one that has added it.</summary>
     private sealed class Model(ulong[][] groups, ulong[] meta)
     {
         private readonly HashSet<(uint Group, ulong Node)> _copies = [.. groups.SelectMany((voters, i) => voters.Select(n => ((uint)i + 1, n)))];
+
+        private readonly Dictionary<(uint Group, ulong Node), ulong> _ids = [];
+
+        /// <summary>Groups whose change towards several voters got another target. Their records name planned voters among the old ones.</summary>
+        private readonly HashSet<uint> _redirected = [];
+
+        private ulong _term;
 
         public GroupMap Map { get; private set; } = new(1, (uint)groups.Length, 3, [.. groups.Select((v, i) => DataGroup.New((uint)i + 1, 1, v))]);
 
@@ -107,34 +152,35 @@ public class TwoNodeProperties
         {
             for (var steps = 0; Step(nodes); steps++)
                 Assert.InRange(steps, 0, 100);
+            if (HasQuorum(Meta, nodes))
+            {
+                Assert.DoesNotContain(Map.Groups, g => g is { Former.Count: > 0, Replicas: [var voter] }
+                    && nodes[voter - 1].IsConnected && HasQuorum(Configurations[g.Number], nodes));
+            }
         }
 
         /// <summary>Returns false if nothing is left to do.</summary>
-        public bool Step(PlacementNode[] nodes)
+        /// <param name="copies">False if no replica catches up in this step.</param>
+        public bool Step(PlacementNode[] nodes, bool copies = true)
         {
             bool IsConnected(ulong node) => nodes[node - 1].IsConnected;
-            bool HasQuorum(Configuration c) => 2 * c.Voters.Count(IsConnected) > c.Voters.Count;
 
-            if (!HasQuorum(Meta))
+            foreach (var group in Map.Groups.Where(g => !_redirected.Contains(g.Number) && Configurations[g.Number].Voters is [var voter]
+                && IsConnected(voter) && (g.Former.Count == 0 || g.Former.Contains(voter))))
+                Assert.True(group.HasMajorityAmong(IsConnected), $"group {group.Number} works, but its record has no majority");
+            if (!HasQuorum(Meta, nodes))
                 return false;
-            var (before, copies) = (Map, _copies.Count);
+            var (before, copied) = (Map, _copies.Count);
             Map = ReplicaPlanner.Next(Map, [.. nodes.Select(n => n with { VotesInMeta = Meta.Voters.Contains(n.Number) })]);
             var steps = ReplicaPlacement.NextChange(0, Meta, [.. nodes.Select(n => n with { IsDraining = n.IsDraining || n.IsLost })], 5, 9, Map);
             Meta = ReplicaPlacementProperties.After(Meta, steps);
             var hasChanged = steps.Count > 0;
-            foreach (var group in Map.Groups.Where(g => HasQuorum(Configurations[g.Number])))
-            {
-                var current = Configurations[group.Number];
-                _copies.UnionWith(current.Learners.Where(IsConnected).Select(n => (group.Number, n)));
-                var learner = ReplicaPlacement.ChooseLearner(group, 3, current, nodes);
-                var leader = current.Voters.Where(IsConnected).MaxBy(group.Replicas.Contains);
-                steps = ReplicaPlacement.NextChange(current, group.Replicas, leader, IsConnected, null, learner);
-                Configurations[group.Number] = current = ReplicaPlacementProperties.After(current, steps);
-                hasChanged |= steps.Count > 0;
-                var isCaughtUp = learner != 0 && IsConnected(learner) && _copies.Contains((group.Number, learner));
-                if (group.Former.Count > 0 && ReplicaPlacement.IsMoveComplete(group, current, learner, isCaughtUp, nodes))
-                    Map = Map.With(group with { Former = [], Learner = learner });
-            }
+            _redirected.RemoveWhere(g => before.Find(g)!.Former.Count == 0);
+            _redirected.UnionWith(before.Groups
+                .Where(g => g is { Former.Count: > 0, Replicas.Count: > 1 } && !g.Replicas.SequenceEqual(Map.Find(g.Number)!.Replicas))
+                .Select(g => g.Number));
+            foreach (var group in Map.Groups.Where(g => HasQuorum(Configurations[g.Number], nodes)))
+                hasChanged |= Lead(group, nodes, copies);
 
             Map = Map == before ? Map : GroupMap.Read(Map.Write());
             foreach (var copy in _copies.Where(c => !Map.Find(c.Group)!.HasCopyOn(c.Node)).ToList())
@@ -143,7 +189,34 @@ public class TwoNodeProperties
                 Assert.True(_copies.Count(c => c.Group == copy.Group) >= 2, $"node {copy.Node} deletes the spare copy of group {copy.Group}");
             }
 
-            return hasChanged || Map != before || _copies.Count != copies;
+            return hasChanged || Map != before || _copies.Count != copied;
+        }
+
+        private static bool HasQuorum(Configuration current, PlacementNode[] nodes) =>
+            2 * current.Voters.Count(n => nodes[n - 1].IsConnected) > current.Voters.Count;
+
+        /// <summary>Takes the step of a group's leader. Returns true if the configuration has changed.</summary>
+        private bool Lead(DataGroup group, PlacementNode[] nodes, bool copies)
+        {
+            bool IsConnected(ulong node) => nodes[node - 1].IsConnected;
+            ulong IdOf(ulong node) => _ids.GetValueOrDefault((group.Number, node), node);
+            Configuration WithIds(Configuration c) => new() { Voters = [.. c.Voters.Select(IdOf)], Learners = [.. c.Learners.Select(IdOf)] };
+
+            var current = Configurations[group.Number];
+            _copies.UnionWith(current.Learners.Where(n => copies && IsConnected(n)).Select(n => (group.Number, n)));
+            var caughtUp = current.Learners.Where(n => IsConnected(n) && _copies.Contains((group.Number, n))).ToList();
+            var learner = ReplicaPlacement.ChooseLearner(group, 3, WithIds(current), nodes, caughtUp);
+            var awaitsLearner = ReplicaPlacement.AwaitsLearner(current, learner, caughtUp, nodes);
+            var leader = current.Voters.Where(IsConnected).MaxBy(group.Replicas.Contains);
+            var steps = ReplicaPlacement.NextChange(current, group.Replicas, leader, IsConnected, null, learner, awaitsLearner);
+            if (steps.Any(s => s.Step == ConfigurationStep.AddVoter && !caughtUp.Contains(s.Node)))
+                return false;
+            foreach (var (_, node) in steps.Where(s => current.MemberOn(s.Node) == 0))
+                _ids[(group.Number, node)] = ReplicaId.Of(node, ++_term, 1);
+            Configurations[group.Number] = current = ReplicaPlacementProperties.After(current, steps);
+            if (group.Former.Count > 0 && ReplicaPlacement.IsMoveComplete(group, current, learner, awaitsLearner))
+                Map = Map.With(group with { Former = [], Learner = learner });
+            return steps.Count > 0;
         }
     }
 }
