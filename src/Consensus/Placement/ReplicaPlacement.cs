@@ -133,8 +133,8 @@ public static class ReplicaPlacement
             return [];
         var added = replicas.Except(voters).ToList();
         var gone = learners.Except(holders).ToList();
-        // The learner of a single voter stays until the further voters have the data.
-        if (gone.Count > 0 && (voters.Count > 1 || replicas.Count == 1))
+        // The learner of a single voter leaves with the promotion of the new voters, which proves that they have the data.
+        if (gone.Count > 0 && (voters.Count > 1 || added.Count == 0))
             return [.. gone.Select(n => (ConfigurationStep.Remove, n))];
         // A leader that stayed beside its replacement would give their zone two of four votes. It resigns after the change instead.
         var shouldLeaderStay = replicas.Any(voters.Contains)
@@ -144,7 +144,7 @@ public static class ReplicaPlacement
             ?
             [
                 .. added.Select(n => (ConfigurationStep.AddVoter, n)),
-                .. removed.Select(n => (n == learner ? ConfigurationStep.AddLearner : ConfigurationStep.Remove, n)),
+                .. removed.Concat(gone).Select(n => (n == learner ? ConfigurationStep.AddLearner : ConfigurationStep.Remove, n)),
             ]
             : [];
     }

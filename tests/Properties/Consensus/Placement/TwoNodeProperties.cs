@@ -73,6 +73,16 @@ public class TwoNodeProperties
     }
 
     [Fact]
+    public void The_learner_stays_until_the_next_voter_has_the_data()
+    {
+        var cluster = new Model([[1]], [1]);
+        cluster.Settle(Two);
+        for (var step = 0; step < 3; step++)
+            cluster.Step([.. Two.Select(n => n with { IsDraining = true }), new(3, false, true)], copies: false);
+        Assert.Equal([2UL, 3UL], cluster.Configurations[1].Learners);
+    }
+
+    [Fact]
     public void The_meta_group_keeps_two_voters_until_the_data_groups_have_one()
     {
         var map = new GroupMap(1, 1, 3, [DataGroup.New(1, 1, [1, 2]).MoveTo([1])]);
