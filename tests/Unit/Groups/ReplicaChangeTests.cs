@@ -16,7 +16,37 @@ public sealed class ReplicaChangeTests
     [Fact]
     public void A_leader_without_log_time_changes_no_configuration()
     {
-        using var node = new ShardFixture(members: 3) { IsConnected = true };
+        using var node = StartLeader();
+        ReplicaChangeResult? result = null;
+        var change = new ReplicaChange(1, [(ConfigurationStep.Remove, 3UL)], ended => result = ended);
+        change.Begin();
+        node.Shard.Inbox.Post(change);
+        node.Run(1);
+        Assert.Equal(OperationStatus.Unavailable, result?.Status);
+        Assert.Contains("does not know the log time yet", result?.Reason, StringComparison.Ordinal);
+        Assert.Equal(1UL, node.Replica.Core.LastIndex);
+    }
+
+    [Fact]
+    public void A_learner_that_lacks_the_entry_of_its_change_has_no_copy_yet()
+    {
+        using var node = StartLeader();
+        var core = node.Replica.Core;
+        var changes = new ReplicaChanges(node.Replica, node.Shard.Context);
+        node.Hear(new AppendAccepted { From = 3, To = 1, Term = core.Term, MatchIndex = 1 });
+        var demotion = new ConfigurationChange([(ConfigurationStep.AddLearner, 3UL)]);
+        Assert.Equal(ProposeStatus.Accepted, core.ProposeConfiguration(demotion, core.LastTimestamp, node.Shard.Context.Now, out _));
+        node.Run(1);
+        Assert.Equal(1UL, core.StatusOf(3).MatchIndex);
+        Assert.False(changes.HasCopy(3));
+
+        node.Hear(new AppendAccepted { From = 3, To = 1, Term = core.Term, MatchIndex = core.LastIndex });
+        Assert.True(changes.HasCopy(3));
+    }
+
+    private static ShardFixture StartLeader()
+    {
+        var node = new ShardFixture(members: 3) { IsConnected = true };
         node.Connect(2);
         node.Connect(3);
         while (node.Replica.Core.Role != RaftRole.PreCandidate)
@@ -26,14 +56,6 @@ public sealed class ReplicaChangeTests
         node.Hear(new VoteResponse { From = 2, To = 1, Term = term, IsGranted = true });
         node.Hear(new AppendAccepted { From = 2, To = 1, Term = term, MatchIndex = node.Replica.Core.LastIndex });
         Assert.Equal((RaftRole.Leader, 1UL), (node.Replica.Core.Role, node.Replica.Core.CommitIndex));
-
-        ReplicaChangeResult? result = null;
-        var change = new ReplicaChange(1, [(ConfigurationStep.Remove, 3UL)], ended => result = ended);
-        change.Begin();
-        node.Shard.Inbox.Post(change);
-        node.Run(1);
-        Assert.Equal(OperationStatus.Unavailable, result?.Status);
-        Assert.Contains("does not know the log time yet", result?.Reason, StringComparison.Ordinal);
-        Assert.Equal(1UL, node.Replica.Core.LastIndex);
+        return node;
     }
 }

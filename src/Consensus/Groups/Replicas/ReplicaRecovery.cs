@@ -41,7 +41,9 @@ internal static class ReplicaRecovery
         var isStateLost = applied.Index < recovered.StartIndex;
         var self = recovered.Replica != 0 ? recovered.Replica : context.Configuration.Self;
         // A learner drops its state to make room for a snapshot. The records may not tell it from the only voter, but it never votes for itself.
-        if (isStateLost && (isOnlyVoter || context.Members.Members.Count == 1 || (recovered.Vote == self && LacksRepair(context, group))))
+        // If the log is damaged, the caller refuses the start and names the damage.
+        if (isStateLost && (isOnlyVoter || context.Members.Members.Count == 1
+            || (recovered.Vote == self && log.Recovery.LeftOutDamage is null && LacksRepair(context, group))))
             throw new InvalidDataException($"the store holds group {group} up to entry {applied.Index}, "
                 + $"but the log begins after {recovered.StartIndex}: the entries between are lost, and no other node has them. "
                 + $"What to do: {Advice.Restore}");
