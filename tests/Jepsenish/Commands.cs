@@ -4,6 +4,7 @@ using RaftKv.Tests.Jepsenish.Scenarios;
 using RaftKv.Tests.Jepsenish.Simulation;
 using RaftKv.Tests.Jepsenish.Simulation.Balancing;
 using RaftKv.Tests.Jepsenish.Simulation.Disasters;
+using RaftKv.Tests.Jepsenish.Simulation.Members;
 using RaftKv.Tests.Jepsenish.Simulation.Records;
 using RaftKv.Tests.Jepsenish.Simulation.Whole;
 using RaftKv.Tests.Jepsenish.Tenants;
@@ -27,6 +28,7 @@ internal static class Commands
             WholeCommand.Create("disasters", "Searches for a sequence of disasters and procedures that ends badly.", seed => new DisasterRun(seed)),
             WholeCommand.Create("records", "Searches the life of a service for a wrong answer or an endless call.", seed => new RecordsRun(seed)),
             WholeCommand.Create("balance", "Searches for an event that harms an automatic move or split.", seed => new BalanceRun(seed)),
+            WholeCommand.Create("members", "Searches for mounts, disks and absences that harm a cluster.", seed => new MembersRun(seed)),
             WholeCommand.Create("zipf", "Grows a cluster with uneven tenants, and watches it for an hour.", seed => new ZipfRun(seed, new(1, 0, 0))),
             WholeCommand.Create("zipf-day", "Likewise, and watches it for a day.", seed => new ZipfRun(seed, TimeSpan.FromDays(1))),
             FullHeapApplication.Create(),

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using RaftKv.Engine.Io;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Node;
@@ -11,6 +12,9 @@ internal sealed class SimulatedNode(Simulator simulator, RaftKvOptions options, 
     public const string Killed = "the simulation has killed this node";
 
     public MemoryDisk Disk { get; init; } = new();
+
+    /// <summary>Files that the node uses instead of <see cref="Disk"/>; null if there are none.</summary>
+    public IFileSystem? Files { get; init; }
 
     /// <summary>True if the node may end by itself, as one that its peers refuse.</summary>
     public bool MayFail { get; init; }
@@ -27,7 +31,7 @@ internal sealed class SimulatedNode(Simulator simulator, RaftKvOptions options, 
     /// <summary>Starts the node. The run fails if the node ends by itself, unless it <see cref="MayFail"/>.</summary>
     public Task StartAsync()
     {
-        Node = new RaftKvNode(options, files: Disk);
+        Node = new RaftKvNode(options, files: Files ?? Disk);
         _ = WatchAsync(Node.Failure);
         return Node.Lifecycle.OpenAsync(loggers, CancellationToken.None);
     }
@@ -36,7 +40,9 @@ internal sealed class SimulatedNode(Simulator simulator, RaftKvOptions options, 
     public async Task KillAsync()
     {
         CutOff();
-        Node.Runtime.Fail(Killed);
+        // A node that still searches its cluster has no runtime.
+        if (Node.Lifecycle.HasStarted)
+            Node.Runtime.Fail(Killed);
         await Node.StopAsync();
         Reconnect();
     }

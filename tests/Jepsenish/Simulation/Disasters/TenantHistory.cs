@@ -37,6 +37,13 @@ internal sealed class TenantHistory(string name, Scheduler scheduler, Findings f
         }
     }
 
+    /// <summary>Reads a key of the latest write that must be stored. Call it only while the tenant returns to no earlier moment.</summary>
+    public async Task ReadAsync(Tenant tenant, string caller)
+    {
+        if (_writes.FindLast(_stored.ContainsKey) is { } write && await tenant.GetAsync(write.Keys[^1]) is null)
+            findings.Add("stale read", $"{name}: {write} was acknowledged, and {caller} does not find it");
+    }
+
     /// <summary>Describes data that was saved between a time and now.</summary>
     public Moment Capture(long from) => new(new(_stored), [.. Fences.Holders], from, scheduler.Now);
 

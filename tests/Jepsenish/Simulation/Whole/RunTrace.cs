@@ -12,6 +12,9 @@ internal sealed class RunTrace(Scheduler scheduler)
     /// <summary>The lines in which a node has reported an unexpected exception.</summary>
     public List<string> Defects { get; } = [];
 
+    /// <summary>Returns true for a logged exception that the run causes on purpose.</summary>
+    public Predicate<Exception> IsExpected { get; init; } = static _ => false;
+
     public void Add(string line)
     {
         Lines.Add($"{SimulatedTime.Show(scheduler.Now)} {line}");
@@ -32,6 +35,8 @@ internal sealed class RunTrace(Scheduler scheduler)
         public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
         {
             trace.Add($"{node}: {formatter(state, exception)}");
+            if (exception is not null && trace.IsExpected(exception))
+                return;
             if (!mayFail && exception is not (null or { Message: SimulatedNode.Killed } or Hosting.RaftKvException or OperationCanceledException))
                 trace.Defects.Add($"{trace.Lines[^1]}: {exception}");
         }

@@ -1,0 +1,39 @@
+using RaftKv.Tests.Harness;
+using Xunit;
+
+namespace RaftKv.Tests.Jepsenish.Simulation.Members;
+
+[Trait(Tier.Name, Tier.Gate)]
+public sealed class MembersTests
+{
+    private static readonly ulong[] Seeds = [5, 10, 16, 17, 35, 59, 88];
+
+    [Fact]
+    public async Task No_sequence_of_mounts_lost_disks_and_absences_ends_badly()
+    {
+        var (steps, foundings, sizes) = (new HashSet<Incident>(), new HashSet<Founding>(), new SortedSet<int>());
+        foreach (var seed in Seeds)
+        {
+            var run = new MembersRun(seed);
+            var failure = await Record.ExceptionAsync(run.RunAsync);
+            Assert.True(failure is null, $"repeat with: members --from {seed} --log\n{failure?.Message}");
+            steps.UnionWith(run.Steps);
+            foundings.Add(run.Founding);
+            sizes.Add(run.Size);
+        }
+
+        Assert.Empty(Enum.GetValues<Incident>().Except(steps));
+        Assert.Empty(Enum.GetValues<Founding>().Except(foundings));
+        Assert.Equal([1, 2, 3, 4, 5], sizes.ToArray());
+    }
+
+    [Fact]
+    public async Task A_seed_gives_the_same_trace_twice()
+    {
+        var (first, second) = (new MembersRun(16), new MembersRun(16));
+        await first.RunAsync();
+        await second.RunAsync();
+        Assert.Equal(first.Trace.Lines, second.Trace.Lines);
+        Assert.Equal(first.Hash, second.Hash);
+    }
+}
