@@ -167,6 +167,11 @@ internal sealed class NodeNetwork(Scheduler scheduler, SeededRandom random)
             if (e.IsPermanent)
                 judged.Handler.OnRefused(judged == dialler ? expected : dialler.Number, e.Code, e.Message);
         }
+        catch (IOException)
+        {
+            // A node could not store its peer. As with sockets, that ends only the connection.
+            dialler.Disconnect(other.Number);
+        }
     }
 
     private void Send(Endpoint from, Link link, PooledBuffer frame)
