@@ -3,9 +3,11 @@ using RaftKv.Hosting.Node;
 
 namespace RaftKv.Tests.Harness.Io;
 
-/// <summary>A <see cref="MemoryDisk"/> with a size. A file takes its length, without the range that it released last. Not thread-safe.</summary>
+/// <summary>A <see cref="MemoryDisk"/> with a size. A file takes whole blocks, without the range that it released last. Not thread-safe.</summary>
 internal sealed class SizedDisk : IFileSystem
 {
+    private const long BlockBytes = 4 << 10;
+
     private readonly Dictionary<IFile, (long Offset, long Length)> _holes = [];
 
     // Null after a change that may have freed space.
@@ -51,6 +53,8 @@ internal sealed class SizedDisk : IFileSystem
 
     public void SyncDirectory(string path) => Content.SyncDirectory(path);
 
+    private static long RoundUp(long bytes) => (bytes + BlockBytes - 1) / BlockBytes * BlockBytes;
+
     private MemoryDisk BeginChange(string path)
     {
         BeforeChange?.Invoke(path);
@@ -61,7 +65,7 @@ internal sealed class SizedDisk : IFileSystem
     private long Measure(string directory) => List(directory).Select(name => Path.Combine(directory, name))
         .Sum(path => DirectoryExists(path) ? Measure(path) : Measure(Content.Open(path, OpenMode.Existing)));
 
-    private long Measure(IFile file) => file.Length - _holes.GetValueOrDefault(file).Length;
+    private long Measure(IFile file) => RoundUp(file.Length) - _holes.GetValueOrDefault(file).Length;
 
     private sealed class File(SizedDisk disk, string path, IFile file) : IFile
     {
@@ -105,7 +109,7 @@ internal sealed class SizedDisk : IFileSystem
             var hole = disk._holes.GetValueOrDefault(file);
             // A write into the released range leaves only the part behind it released.
             var filled = from < Math.Min(to, hole.Offset + hole.Length) ? Math.Clamp(to - hole.Offset, 0, hole.Length) : 0;
-            var bytes = Math.Max(0, to - Length) + filled;
+            var bytes = Math.Max(0, RoundUp(to) - RoundUp(Length)) + filled;
             if (bytes > disk.FreeBytes(path))
                 throw new DiskFullException($"No space left on device: {path}");
             disk._used += bytes;
