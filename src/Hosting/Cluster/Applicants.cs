@@ -13,6 +13,9 @@ internal sealed class Applicants(NodeLink link)
     /// <summary>Nanoseconds after its last round at which an empty node counts as stopped. A longer gap adds nothing to its wait.</summary>
     private const long MaxSilence = 15_000_000_000;
 
+    /// <summary>Nanoseconds without a round after which a wait begins anew. Kubernetes pauses for up to 5 minutes between two starts.</summary>
+    private const long MaxPause = 360_000_000_000;
+
     // By the number of the member.
     private readonly Dictionary<ulong, Applicant> _applicants = [];
 
@@ -25,12 +28,9 @@ internal sealed class Applicants(NodeLink link)
         var next = new Applicant(place.ToString(), runtime.DisconnectedAt(member.Number), runtime.Now, 0);
         lock (_applicants)
         {
-            if (_applicants.GetValueOrDefault(member.Number) is { } last && (last.Address, last.Absence) == (next.Address, next.Absence))
-            {
-                var gap = next.Time - last.Time;
+            if (_applicants.GetValueOrDefault(member.Number) is { } last && (last.Address, last.Absence) == (next.Address, next.Absence)
+                && next.Time - last.Time is <= MaxPause and var gap)
                 next = next with { Waited = last.Waited + (gap <= MaxSilence && runtime.Meta.IsLeaderReachable ? gap : 0) };
-            }
-
             _applicants[member.Number] = next;
         }
 

@@ -70,8 +70,9 @@ internal sealed class LoneFounderKeeper(OpenNode open) : IKeeper
     public static void OnClaim(OpenNode node, JoinRequest request)
     {
         var (self, members) = (node.Own.Current, node.Runtime.Members);
-        var isMeant = (request.Claims, request.ClusterName) == (self.Name, self.ClusterName) && RaftKvOptions.IsName(request.Name);
-        if (!isMeant || request.MemberOf == self.Cluster || !HasFoundedAlone(self, members))
+        // A member of a named cluster can run without that option, and then founds a cluster without a name.
+        var isMeant = request.Claims == self.Name && (self.ClusterName is "" || self.ClusterName == request.ClusterName);
+        if (!isMeant || !RaftKvOptions.IsName(request.Name) || request.MemberOf == self.Cluster || !HasFoundedAlone(self, members))
             return;
         // If each cluster has known the other one's node, all of them were empty at one founding, and neither can be preferred.
         if (!members.Members.Concat(members.FormerMembers).Any(known => known.Name == request.Name))

@@ -96,6 +96,9 @@ public sealed class LateMountTests
         Unmount(cluster, 2);
         await Task.WhenAll(cluster.StartAsync(1), cluster.StartAsync(2));
         await Wait.SimulatedAsync(TimeSpan.FromSeconds(10), default);
+        // An empty disk appears.
+        Directory.Move(cluster.DirectoryOf(0), $"{cluster.DirectoryOf(0)}.hidden");
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(15), default);
         Assert.False(start.IsCompleted);
         Assert.Null(cluster[1].Describe().Id);
     }

@@ -104,6 +104,17 @@ public sealed class LoneFounderTests
         Assert.False(await FailsAsync(cluster.Nodes[0] = await RaftKvNode.StartAsync(options)));
     }
 
+    [Fact]
+    public async Task A_first_node_that_lacks_the_name_of_its_cluster_is_claimed()
+    {
+        await using var cluster = new TestCluster(1, o => o.ClusterName = "prod");
+        await GrowAsync(cluster, 2);
+        await EmptyFirstAsync(cluster);
+        var options = cluster.OptionsOf(0);
+        options.ClusterName = null;
+        Assert.True(await FailsAsync(cluster.Nodes[0] = await RaftKvNode.StartAsync(options)));
+    }
+
     [Theory]
     [InlineData(0, true)]
     [InlineData(1, true)]

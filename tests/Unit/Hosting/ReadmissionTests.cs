@@ -57,9 +57,10 @@ public sealed class ReadmissionTests
     }
 
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task A_wait_goes_on_through_restarts_unless_the_member_was_back(bool wasBack)
+    [InlineData(false, 20, true)]
+    [InlineData(false, 365, false)]
+    [InlineData(true, 0, false)]
+    public async Task A_wait_goes_on_through_a_restart_unless_the_member_was_back_or_the_pause_is_long(bool wasBack, int pause, bool goesOn)
     {
         await using var cluster = new TestCluster(3, o => o.ReplaceEmptyNodesAfter = TimeSpan.FromSeconds(30));
         await cluster.StartAllAsync();
@@ -73,7 +74,8 @@ public sealed class ReadmissionTests
             await cluster.StopAsync(2);
         }
 
-        Assert.Equal(!wasBack, await IsAdmittedAsync());
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(pause), default);
+        Assert.Equal(goesOn, await IsAdmittedAsync());
 
         async Task<bool> IsAdmittedAsync()
         {

@@ -53,7 +53,7 @@ internal sealed class ClusterSearch(Candidate self, RaftKvOptions options)
     private (ulong Cluster, IReadOnlyList<string> Addresses)? _former;
 
     /// <summary>Addresses of the members of the cluster that a listed node has last seen with a leader; null if it has seen none.</summary>
-    private List<string>? _seen;
+    public IReadOnlyList<string>? Seen { get; set; }
 
     /// <summary>This node, as it answers the rounds of other nodes.</summary>
     public Candidate Self => _former is null ? self : self with { CanFound = false };
@@ -91,7 +91,7 @@ internal sealed class ClusterSearch(Candidate self, RaftKvOptions options)
     {
         var own = Kind == SearchKind.Shared ? resolved.Union(_answered)
             : Kind == SearchKind.OneMember && _former is null ? []
-            : options.Members.Where(m => m.Name != self.Name).Select(m => m.Address).Union(_seen ?? []);
+            : options.Members.Where(m => m.Name != self.Name).Select(m => m.Address).Union(Seen ?? []);
         return [.. own.Union(_former?.Addresses ?? []).Order(StringComparer.Ordinal)];
     }
 
@@ -105,7 +105,7 @@ internal sealed class ClusterSearch(Candidate self, RaftKvOptions options)
             return ChooseMembers(members);
         // The other listed nodes can lose their mounts too.
         if (Kind == SearchKind.Listed)
-            return _seen is null ? AsListed
+            return Seen is null ? AsListed
                 : new($"{IsEmpty}it waits for a member of the cluster that it has seen; to create a new cluster, restart this node");
         if (Kind == SearchKind.OneMember)
             return new("it joins the cluster") { Members = resolved, IsOnlyAttempt = true };
@@ -175,7 +175,7 @@ internal sealed class ClusterSearch(Candidate self, RaftKvOptions options)
                 : new($"{IsEmpty}it waits until the cluster of {members[0].Address} has a leader; if you are replacing a lost cluster, stop that "
                     + "old member");
         if (Kind == SearchKind.Listed)
-            _seen = [.. admitting[0].Answer!.Members!.Members.Where(m => m.Name != self.Name).Select(m => m.Address)];
+            Seen = [.. admitting[0].Answer!.Members!.Members.Where(m => m.Name != self.Name).Select(m => m.Address)];
         var isGuess = Kind == SearchKind.Listed && admitting.Exists(m => m.Answer!.Members!.Find(self.Name) is not null && !m.Answer.HasNoVote);
         return new(isGuess ? DescribeReplacement() : "it joins the cluster")
         {

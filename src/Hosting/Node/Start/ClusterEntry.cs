@@ -23,6 +23,9 @@ internal sealed class ClusterEntry(RaftKvOptions options, IFileSystem disk, Clie
     // The search of the present directory; null before it. It remembers the nodes that it has met, through all attempts to found a cluster.
     private SearchRounds? _rounds;
 
+    // The cluster that the search of an earlier directory has seen. The next directory can be an empty one too.
+    private IReadOnlyList<string>? _seen;
+
     /// <summary>True if the node takes another port when its own one is in use.</summary>
     public bool CanMove { get; init; }
 
@@ -83,7 +86,7 @@ internal sealed class ClusterEntry(RaftKvOptions options, IFileSystem disk, Clie
         _ = options.ReadMasterKey();
         using var directory = new EmptyDirectory(_files, NodeStarter.LocksOf(disk), options.DataDirectory);
         var self = CandidateOf(options, port.Self.Address, Environment.GetEnvironmentVariable);
-        _rounds ??= new(new ClusterSearch(self, options), options, port.Security, clock, _logger, onState);
+        _rounds ??= new(new ClusterSearch(self, options) { Seen = _seen }, options, port.Security, clock, _logger, onState);
         var (search, provisional) = (_rounds.Search, DataDirectory.IdentifyProvisional(_files, options.DataDirectory));
         if (provisional is not null)
             search.Remember(provisional, DataDirectory.FindLastMembers(_files, options.DataDirectory));
@@ -101,7 +104,7 @@ internal sealed class ClusterEntry(RaftKvOptions options, IFileSystem disk, Clie
         }
 
         _rounds.Report("its data directory has changed, so it starts again");
-        _rounds = null;
+        (_rounds, _seen) = (null, search.Seen);
         await directory.WaitForCopyAsync(clock, cancellationToken).ConfigureAwait(false);
         return null;
     }
