@@ -292,7 +292,7 @@ public sealed class DataDirectory : IDisposable
         ReadIdentity(files, path, AtomicFile.Peek) is ({ IsFinal: true } identity, _, _) ? identity : null;
 
     /// <summary>
-    /// True if the directory belongs to a node of a founded cluster, or is damaged. Changes nothing: the node may be running.
+    /// True if the directory belongs to a node of a founded cluster, or its identity cannot be read. Changes nothing: the node may be running.
     /// </summary>
     internal static bool IsFounded(IFileSystem files, string path)
     {
@@ -300,7 +300,7 @@ public sealed class DataDirectory : IDisposable
         {
             return Identify(files, path) is not null;
         }
-        catch (DataDirectoryException)
+        catch (Exception e) when (e is DataDirectoryException or UnsupportedFormatException)
         {
             return true;
         }
