@@ -9,7 +9,7 @@ namespace RaftKv.Consensus.Placement;
 /// Invariant: a group loses replicas only if the replication factor is reduced, not because nodes are missing (ReplicaPlannerProperties).
 /// Invariant: while only two nodes can hold a group, one of them votes, and the other one is its learner (TwoNodeProperties).
 /// Invariant: a change towards one voter ends before the group gets more voters or another learner. Otherwise nodes that never voted would
-/// count as its old voters (TwoNodeProperties).
+/// count as its old voters. For the same reason a growth to three voters gets no other target, but returns to one voter (TwoNodeProperties).
 /// Invariant: balancing ends. Without repairs, replicas move only to better zones, or if one node has two groups more than another, or
 /// clearly more load (ReplicaPlannerProperties).
 /// Invariant: each group ends in the best zones that the connected nodes allow, and balancing moves it to no worse ones (ZoneProperties).
@@ -34,9 +34,10 @@ public static class ReplicaPlanner
     /// <param name="map">Current assignment, with the replication factor.</param>
     /// <param name="nodes">Members of the cluster.</param>
     /// <param name="highestNumber">Highest node number that the caller knows. A node up to it that is no member has left for good.</param>
-    public static GroupMap Next(GroupMap map, IReadOnlyList<PlacementNode> nodes, ulong highestNumber = 0)
+    /// <param name="leaderOf">Returns the node that leads a group, or 0 if that is unknown.</param>
+    public static GroupMap Next(GroupMap map, IReadOnlyList<PlacementNode> nodes, ulong highestNumber = 0, Func<uint, ulong>? leaderOf = null)
     {
-        var plan = new Plan(map, nodes) { HighestNumber = highestNumber };
+        var plan = new Plan(map, nodes) { HighestNumber = highestNumber, LeaderOf = leaderOf };
         plan.Repair();
         plan.Spread();
         plan.Balance();
@@ -103,6 +104,8 @@ public static class ReplicaPlanner
 
         public ulong HighestNumber { get; init; }
 
+        public Func<uint, ulong>? LeaderOf { get; init; }
+
         private ZoneLayout Zones => _map.Layout;
 
         /// <summary>Earlier steps come first. With one replica per group, a second node would only add another node whose failure matters.</summary>
@@ -142,11 +145,17 @@ public static class ReplicaPlanner
                 // too.
                 if (group.Former.Count == 0 && !CanMove(group))
                     continue;
-                // A change towards one voter can end while that node runs. Otherwise another single node takes its place.
+                // A change towards one voter can end while that node can take the vote. Otherwise another single node takes its place.
                 var replicas = group is not { Former.Count: > 0, Replicas: [var voter] } ? Repaired(group)
-                    : _running.Contains(voter) ? [voter] : Repaired(group, 1);
-                if (!replicas.SequenceEqual(group.Replicas))
+                    : _connected.Contains(voter) ? [voter] : Repaired(group, 1);
+                if (replicas.SequenceEqual(group.Replicas))
+                    continue;
+                // With another target, the record of a growth would look like that of a group with three voters. So the growth ends first, or
+                // the group returns to its voter.
+                if (group is not { Former.Count: 1 or 2, Replicas.Count: > 2 } || replicas.Count == 1)
                     Move(group, replicas);
+                else if (!group.Replicas.All(_eligible.Contains))
+                    Move(group, [group.Former.Where(_running.Contains).MaxBy(n => n == LeaderOf?.Invoke(group.Number))]);
             }
         }
 
@@ -273,8 +282,8 @@ public static class ReplicaPlanner
         {
             // If replicas are removed, the connected ones stay.
             var kept = Rank(group.Replicas.Where(_eligible.Contains), group.Number).ToList();
-            // A learner has the data already.
-            var others = Rank(_connected, group.Number).OrderByDescending(n => n == group.Learner);
+            // A learner has the data already, and so has the old voter in a change towards one voter.
+            var others = Rank(_connected, group.Number).OrderByDescending(n => n == group.Learner || (count == 1 && group.IsOn(n)));
             var chosen = Zones.Choose(count, kept.Where(_connected.Contains), kept, others);
             // Without a replacement, the replica stays on the lost or draining node.
             var last = group.Replicas.Except(_eligible).OrderByDescending(_members.Contains);

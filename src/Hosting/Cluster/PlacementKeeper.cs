@@ -98,7 +98,8 @@ internal sealed class PlacementKeeper(
     {
         if (!ShouldPlan || _runtime.Meta.Leader != _self)
             return null;
-        var planned = ReplicaPlanner.Next(catalogue.WithReplicationFactor(map), nodes, _runtime.Members.HighestNumber);
+        var planned = ReplicaPlanner.Next(catalogue.WithReplicationFactor(map), nodes, _runtime.Members.HighestNumber,
+            group => _runtime.Views.FirstOrDefault(view => view.Group == group)?.Leader ?? 0);
         return ReferenceEquals(planned, map) ? null : planned;
     }
 

@@ -63,6 +63,29 @@ public class TwoNodeProperties
         Assert.Equal([1UL, 4UL, 5UL], cluster.Configurations[1].Voters);
     }
 
+    [Theory]
+    [InlineData(1UL)]
+    [InlineData(2UL)]
+    public void A_growth_that_loses_its_new_node_returns_to_the_voter_and_survives_the_learner(ulong voter)
+    {
+        var cluster = new Model([[voter]], [voter]);
+        cluster.Settle(Two);
+        cluster.Step([.. Two, new(3, false, true)], copies: false);
+        PlacementNode[] nodes = [.. Two, Lost(3), new(4, false, true), new(5, false, true)];
+        cluster.Step(nodes, copies: false);
+        Assert.Equal([voter], cluster.Map.Groups[0].Replicas);
+        nodes[2 - voter] = Lost(3 - voter);
+        cluster.Settle(nodes);
+        Assert.Equal([voter, 4UL, 5UL], cluster.Configurations[1].Voters.Order());
+    }
+
+    [Fact]
+    public void A_planned_voter_that_is_drained_leaves_the_vote_with_the_old_one()
+    {
+        var map = new GroupMap(1, 1, 3, [DataGroup.New(1, 1, [1]).MoveTo([2]) with { Former = [1, 2] }]);
+        Assert.Equal([1UL], ReplicaPlanner.Next(map, [Two[0], Two[1] with { IsDraining = true }]).Groups[0].Replicas);
+    }
+
     [Fact]
     public void The_old_learner_stays_if_its_successor_dies_during_the_copy()
     {
@@ -146,9 +169,6 @@ public class TwoNodeProperties
 
         private readonly Dictionary<(uint Group, ulong Node), ulong> _ids = [];
 
-        /// <summary>Groups whose change towards several voters got another target. Their records name planned voters among the old ones.</summary>
-        private readonly HashSet<uint> _redirected = [];
-
         private ulong _term;
 
         public GroupMap Map { get; private set; } = new(1, (uint)groups.Length, 3, [.. groups.Select((v, i) => DataGroup.New((uint)i + 1, 1, v))]);
@@ -175,20 +195,17 @@ public class TwoNodeProperties
         {
             bool IsConnected(ulong node) => nodes[node - 1].IsConnected;
 
-            foreach (var group in Map.Groups.Where(g => !_redirected.Contains(g.Number) && Configurations[g.Number].Voters is [var voter]
+            foreach (var group in Map.Groups.Where(g => Configurations[g.Number].Voters is [var voter]
                 && IsConnected(voter) && (g.Former.Count == 0 || g.Former.Contains(voter))))
                 Assert.True(group.HasMajorityAmong(IsConnected), $"group {group.Number} works, but its record has no majority");
             if (!HasQuorum(Meta, nodes))
                 return false;
             var (before, copied) = (Map, _copies.Count);
-            Map = ReplicaPlanner.Next(Map, [.. nodes.Select(n => n with { VotesInMeta = Meta.Voters.Contains(n.Number) })]);
+            Map = ReplicaPlanner.Next(Map, [.. nodes.Select(n => n with { VotesInMeta = Meta.Voters.Contains(n.Number) })],
+                leaderOf: g => Configurations[g].Voters.FirstOrDefault(IsConnected));
             var steps = ReplicaPlacement.NextChange(0, Meta, [.. nodes.Select(n => n with { IsDraining = n.IsDraining || n.IsLost })], 5, 9, Map);
             Meta = ReplicaPlacementProperties.After(Meta, steps);
             var hasChanged = steps.Count > 0;
-            _redirected.RemoveWhere(g => before.Find(g)!.Former.Count == 0);
-            _redirected.UnionWith(before.Groups
-                .Where(g => g is { Former.Count: > 0, Replicas.Count: > 1 } && !g.Replicas.SequenceEqual(Map.Find(g.Number)!.Replicas))
-                .Select(g => g.Number));
             foreach (var group in Map.Groups.Where(g => HasQuorum(Configurations[g.Number], nodes)))
                 hasChanged |= Lead(group, nodes, copies);
 
