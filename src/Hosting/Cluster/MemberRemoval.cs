@@ -129,6 +129,8 @@ internal sealed partial class MemberRemoval(MemberRecords records, NodeLink link
             return "its spare copies move only when all nodes run the same version";
         var targets = record.Members.Where(m => !m.Drains).ToList();
         var away = targets.FindAll(m => !Runtime.IsConnected(m.Number));
+        if (held.Exists(g => g.Learner == member.Number && targets.Except(away).All(m => g.IsOn(m.Number))))
+            return $"its spare copies wait for {string.Join(", ", away.Select(m => m.Name))}, which cannot be reached";
         bool IsNewIn(DataGroup group, MemberRecord m) => group.Replicas.Contains(m.Number) && !group.Former.Contains(m.Number);
         bool LacksTarget(DataGroup group) => group.Replicas.Contains(member.Number)
             ? targets.Except(away).All(m => group.Replicas.Contains(m.Number))
@@ -148,11 +150,11 @@ internal sealed partial class MemberRemoval(MemberRecords records, NodeLink link
         "node {node} was removed, because it has been unreachable for {hours} h and holds no replica; if it returns, it joins again")]
     private static partial void AbsentRemoved(ILogger logger, string node, long hours);
 
-    /// <summary>Returns the groups that a member must hand over. Its spare copy counts only if a connected node can take it.</summary>
-    private IEnumerable<DataGroup> ListAwaited(ulong member, MembersRecord record, GroupMap map)
+    /// <summary>Returns the groups that a member must hand over. Its spare copy counts if another member can take it, now or later.</summary>
+    private static IEnumerable<DataGroup> ListAwaited(ulong member, MembersRecord record, GroupMap map)
     {
         var members = record.ToMembership();
-        var successors = record.Members.Where(m => m.Number != member && !m.Drains && Runtime.IsConnected(m.Number)).ToList();
+        var successors = record.Members.Where(m => m.Number != member && !m.Drains).ToList();
         return map.Groups.Where(g => g.HasCopyOn(member) && !g.IsGivenUp(members) && (g.IsOn(member) || successors.Exists(m => !g.IsOn(m.Number))));
     }
 

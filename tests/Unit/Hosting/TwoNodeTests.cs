@@ -125,6 +125,16 @@ public sealed class TwoNodeTests
     }
 
     [Fact]
+    public async Task The_removal_of_a_learner_waits_for_a_successor_that_is_disconnected()
+    {
+        await using var cluster = await StartAsync(o => o.DrainTime = TimeSpan.Zero);
+        await cluster[0].Members.Records.ChangeAsync(r => r with { Members = [.. r.Members, new MemberRecord(3, "n3", "127.0.0.1:1")] }, default);
+        var refusal = await Assert.ThrowsAsync<UnavailableException>(() => cluster[0].Members.RemoveAsync("n2"));
+        Assert.Contains("its spare copies wait for n3, which cannot be reached", refusal.Message, StringComparison.Ordinal);
+        Assert.All(cluster[0].Runtime.Groups.Groups, g => Assert.Equal(2UL, g.Learner));
+    }
+
+    [Fact]
     public async Task The_health_check_is_degraded_until_the_first_spare_copy_is_complete()
     {
         await using var cluster = new TestCluster(1);
