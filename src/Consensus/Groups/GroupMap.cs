@@ -1,6 +1,8 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Transport;
+using RaftKv.Engine.Wal;
 
 namespace RaftKv.Consensus.Groups;
 
@@ -157,19 +159,28 @@ public sealed class GroupMap
     /// leave that open.
     /// </summary>
     /// <param name="group">A data group or the meta group.</param>
-    internal bool CanOthersRepair(uint group, ulong node, Membership members)
+    /// <param name="log">The groups in the node's intact log, which decide what the records leave open; null if the caller has none.</param>
+    internal bool CanOthersRepair(uint group, ulong node, Membership members, IReadOnlyDictionary<uint, WalRecoveredGroup>? log = null)
     {
+        // An only voter has elected itself, unless it has just got that role. A learner never votes for itself.
+        var isFollower = log is not null && ReplicaId.NodeOf(log.GetValueOrDefault(group)?.Vote ?? 0) != node;
         if (Find(group) is { } found)
-            return !found.MayVoteAlone(node) && members.Members.Any(m => m.Number != node && found.IsOn(m.Number));
+            return (!found.MayVoteAlone(node) || (isFollower && !found.Replicas.SequenceEqual([node])))
+                && members.Members.Any(m => m.Number != node && found.IsOn(m.Number));
         // No record has the voters of the meta group. Its only voter is that of the data groups, unless those have one replica anyway.
         return ReplicationFactor == 1 ? members.Members.Count > 2
-            : members.Members.Count > 1 && !Groups.Any(g => !g.IsLost && g.MayVoteAlone(node));
+            : members.Members.Count > 1 && (isFollower || !Groups.Any(g => !g.IsLost && g.MayVoteAlone(node)));
     }
 
+    /// <summary>True if the records prove that the cluster cannot do without a node's data. The record of a moving group proves nothing.</summary>
+    internal bool DependsOn(ulong node, Membership members) => members.Members.Count == 1
+        || Groups.Any(g => g is { IsLost: false, Former.Count: 0 } && g.IsOn(node) && !CanOthersRepair(g.Number, node, members));
+
     /// <summary>Returns a group of a store for which <see cref="CanOthersRepair"/> is false; null if there is none.</summary>
-    internal uint? FindUnrepairable(int store, int stores, ulong node, Membership members) => Groups.Select(g => g.Number)
-        .Append(NodeConfiguration.MetaGroup)
-        .Where(g => NodeConfiguration.ShardOf(g, stores) == store && !CanOthersRepair(g, node, members)).Select(g => (uint?)g).FirstOrDefault();
+    internal uint? FindUnrepairable(
+        int store, int stores, ulong node, Membership members, IReadOnlyDictionary<uint, WalRecoveredGroup>? log = null) => Groups
+        .Select(g => g.Number).Append(NodeConfiguration.MetaGroup)
+        .Where(g => NodeConfiguration.ShardOf(g, stores) == store && !CanOthersRepair(g, node, members, log)).Select(g => (uint?)g).FirstOrDefault();
 
     /// <summary>Returns the next map, with new or changed groups.</summary>
     /// <exception cref="ArgumentException">See the constructor.</exception>

@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Groups.Node;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;
@@ -74,6 +75,36 @@ public sealed class DamagedStoreTests
         Engine.Store.Checkpoints.DamagedStore.SetAside(new Engine.Io.PhysicalFileSystem(), Path.Combine(cluster.DirectoryOf(0), "store-0"));
         var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => cluster.StartAsync(0));
         Assert.Contains("no other node has them", refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public async Task During_a_change_the_log_tells_the_learner_from_the_only_voter(int damaged)
+    {
+        await using var cluster = new TestCluster(2, o => (o.Shards, o.RetainedLogBytes) = (1, 0));
+        await cluster.StartAllAsync();
+        await Wait.UntilAsync(() => cluster.Nodes.All(n => n!.Runtime.Groups.Groups.All(g => g.Learner == 2)
+            && n.Runtime.Views.All(v => v.Leader == 1 && v.Configuration is { Voters.Count: 1, IsJoint: false })));
+        await FillAsync(cluster);
+        var map = cluster[damaged].Runtime.Groups;
+        await StopWithTwoCheckpointsAsync(cluster, damaged);
+        var (files, directory) = (new Engine.Io.PhysicalFileSystem(), cluster.DirectoryOf(damaged));
+        var list = GroupList.Open(files, directory, map);
+        Assert.True(list.TryReplace(list.Current.With([.. list.Current.Groups.Select(g => g.MoveTo(g.Replicas))])));
+        Damage(directory);
+        var remedy = Assert.Single(DirectoryInspection.Run(files, directory, null, static _ => { }).Findings).Remedy;
+        if (damaged == 0)
+        {
+            var refusal = await Assert.ThrowsAsync<RaftKvStartException>(() => cluster.StartAsync(0));
+            Assert.All([remedy, refusal.Message], text => Assert.Contains("a leader without this node", text, StringComparison.Ordinal));
+            return;
+        }
+
+        Assert.StartsWith("start the node", remedy, StringComparison.Ordinal);
+        var learner = await cluster.StartAsync(1);
+        await learner.AwaitAppliedAsync("last");
+        Assert.Equal(Keys, await CountAsync(learner));
     }
 
     [Theory]

@@ -4,6 +4,7 @@ using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Checkpoints;
+using RaftKv.Engine.Wal.Log;
 
 namespace RaftKv.Hosting.Node;
 
@@ -22,13 +23,18 @@ internal sealed class DamagedStores(OpenNode open, IFileSystem files, ILogger lo
         .Where(path => DamagedStore.Exists(files, path))];
 
     /// <summary>Opens the store that replaces a damaged one.</summary>
-    /// <exception cref="StoreDamagedException">No other node has the data; nothing was changed.</exception>
+    /// <exception cref="StoreDamagedException">The other nodes may be unable to repair the store; nothing was changed.</exception>
     public static Task<IStateStore> Replace(
-        NodeEnvironment environment, DataDirectory directory, int store, StoreDamagedException damage, ILogger logger)
+        NodeEnvironment environment, DataDirectory directory, WriteAheadLog log, int store, StoreDamagedException damage, ILogger logger)
     {
-        if (environment.IsAlone || directory.FindGroupWithoutOtherReplica(store) is not null)
+        var (map, members, self) = (directory.Groups.Current, directory.Members.Current, directory.Identity.Number);
+        var intactLog = log.Recovery.LeftOutDamage is null ? log.Recovery.Groups : null;
+        if (environment.IsAlone || map.FindUnrepairable(store, directory.Stores, self, members, intactLog) is not null)
             throw new StoreDamagedException(
-                $"{damage.Message}. No other node has this data, so nothing was changed: {Advice.Restore}", damage);
+                environment.IsAlone || map.DependsOn(self, members)
+                    ? $"{damage.Message}. No other node has this data, so nothing was changed: {Advice.Restore}"
+                    : $"{damage.Message}. Nothing was changed, because {DirectoryInspection.FromPeersOrBackup}",
+                damage);
         Sometimes.Reached(Sometimes.StoreSetAside);
         var path = directory.StorePath(store);
         NodeLog.StoreSetAside(logger, damage.Message, path);

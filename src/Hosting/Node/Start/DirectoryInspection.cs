@@ -32,6 +32,9 @@ internal sealed class DirectoryInspection
     /// <summary>Remedy for data that no other node has.</summary>
     public const string FromBackup = $"no other node has this data: {Advice.Restore}";
 
+    /// <summary>Remedy if the directory does not show whether the other nodes can do without it.</summary>
+    public const string FromPeersOrBackup = $"this node may be the only voter of a group: {Advice.Rejoin}. Otherwise {Advice.Restore}";
+
     private readonly OverlayFileSystem _files;
     private readonly IFileSystem _disk;
     private readonly string _path;
@@ -104,18 +107,19 @@ internal sealed class DirectoryInspection
         Check("starts", () => StartRegistry.Begin(_files, Path.Combine(_path, StartRegistry.Format.Name), 1).Dispose(), FromPeers);
         _report.Members = [.. members?.Members.Select(m => m.Name) ?? []];
         // Without the lists, the remedy must not assume that other nodes have the data.
-        bool CanOthersRepair(int store) =>
-            members is not null && groups is not null && groups.FindUnrepairable(store, stores, identity.Number, members) is null;
-        var hasPeers = Enumerable.Range(0, stores).All(CanOthersRepair);
-        var log = ReadLog(identity, hasPeers);
+        bool CanOthersRepair(int store, IReadOnlyDictionary<uint, WalRecoveredGroup>? intactLog) =>
+            members is not null && groups is not null && groups.FindUnrepairable(store, stores, identity.Number, members, intactLog) is null;
+        var lastResort = members is null || groups is null || groups.DependsOn(identity.Number, members) ? FromBackup : FromPeersOrBackup;
+        var remedy = Enumerable.Range(0, stores).All(store => CanOthersRepair(store, null)) ? FromPeers : lastResort;
+        var log = ReadLog(identity, remedy, out var isLogIntact);
         for (var store = 0; store < stores; store++)
-            ReadStore(store, CanOthersRepair(store), log);
+            ReadStore(store, CanOthersRepair(store, isLogIntact ? log : null), lastResort, log);
         foreach (var group in log?.Values.Where(g => g.LastIndex > 0 && !_applied.ContainsKey(g.Group)) ?? [])
             AddGroup(group.Group, group, default, 0, 0, null);
         _report.Groups.Sort((a, b) => a.Group.CompareTo(b.Group));
         AddTenants();
         if (_report.IsSound)
-            Rehearse(members!.Find(identity.Number), hasPeers ? FromPeers : FromBackup);
+            Rehearse(members!.Find(identity.Number), remedy);
     }
 
     /// <summary>Files that are each intact can still be refused together.</summary>
@@ -164,8 +168,9 @@ internal sealed class DirectoryInspection
         }
     }
 
-    private IReadOnlyDictionary<uint, WalRecoveredGroup>? ReadLog(NodeIdentity identity, bool hasPeers)
+    private IReadOnlyDictionary<uint, WalRecoveredGroup>? ReadLog(NodeIdentity identity, string remedy, out bool isIntact)
     {
+        isIntact = false;
         var directory = Path.Combine(_path, "wal");
         _report.LogBytes = BytesOf(directory);
         _progress("reading the log");
@@ -178,19 +183,20 @@ internal sealed class DirectoryInspection
                     "check the disk and copy the directory, then start the node: it leaves out the damaged part, unless it needs these entries"));
             if (log.Recovery.RepairedDamage is { } repaired)
                 _report.Findings.Add(new(repaired, "check the disk, then start the node: it writes the header again"));
+            isIntact = log.Recovery.LeftOutDamage is null;
             return log.Recovery.Groups;
         }
         catch (Exception e) when (e is WalDamagedException or WalForeignDataException)
         {
-            _report.Findings.Add(new(Sentence(e), hasPeers ? FromPeers : FromBackup));
+            _report.Findings.Add(new(Sentence(e), remedy));
             return null;
         }
     }
 
-    private void ReadStore(int number, bool hasPeers, IReadOnlyDictionary<uint, WalRecoveredGroup>? log)
+    private void ReadStore(int number, bool hasPeers, string lastResort, IReadOnlyDictionary<uint, WalRecoveredGroup>? log)
     {
         var directory = Path.Combine(_path, $"store-{number}");
-        var remedy = !hasPeers ? FromBackup
+        var remedy = !hasPeers ? lastResort
             : log is null ? FromPeers
             : "start the node while the other nodes run: it gets the data from them. If they are all damaged too, restore a backup";
         if (!_files.DirectoryExists(directory))

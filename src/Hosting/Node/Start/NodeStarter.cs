@@ -212,7 +212,7 @@ internal static class NodeStarter
                 }
                 catch (StoreDamagedException damage)
                 {
-                    var replacement = DamagedStores.Replace(environment, directory, i, damage, NodeLog.Create(loggers));
+                    var replacement = DamagedStores.Replace(environment, directory, log, i, damage, NodeLog.Create(loggers));
                     opened.Push(new OpeningStore(replacement));
                     stores.Add(replacement.ForBlocking().GetAwaiter().GetResult());
                 }
@@ -296,9 +296,10 @@ internal static class NodeStarter
         }
         catch (WalDamagedException damage)
         {
-            var isOnlyCopy = environment.IsAlone || directory.FindGroupWithoutOtherReplica() is not null;
-            throw new WalDamagedException(
-                $"{damage.Message} What to do: {(isOnlyCopy ? DirectoryInspection.FromBackup : DirectoryInspection.FromPeers)}.");
+            var remedy = environment.IsAlone || directory.Groups.Current.DependsOn(directory.Identity.Number, directory.Members.Current)
+                ? DirectoryInspection.FromBackup
+                : directory.FindGroupWithoutOtherReplica() is null ? DirectoryInspection.FromPeers : DirectoryInspection.FromPeersOrBackup;
+            throw new WalDamagedException($"{damage.Message} What to do: {remedy}.");
         }
     }
 
