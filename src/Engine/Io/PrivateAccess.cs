@@ -49,7 +49,7 @@ public static class PrivateAccess
 
     /// <summary>True if users other than the owner and the group can enter the directory.</summary>
     public static bool IsOpenToOthers(string directory) =>
-        !OperatingSystem.IsWindows() && (File.GetUnixFileMode(directory) & UnixFileMode.OtherExecute) != 0;
+        !OperatingSystem.IsWindows() && Directory.Exists(directory) && (File.GetUnixFileMode(directory) & UnixFileMode.OtherExecute) != 0;
 
     /// <summary>True if users other than the owner and the group can read the file. False if it does not exist any more.</summary>
     public static bool IsReadableByOthers(string file) =>
@@ -57,7 +57,7 @@ public static class PrivateAccess
 
     /// <summary>True if users other than the owner and the group can replace files in the directory.</summary>
     public static bool IsWritableByOthers(string directory) =>
-        !OperatingSystem.IsWindows()
+        !OperatingSystem.IsWindows() && Directory.Exists(directory)
         && (File.GetUnixFileMode(directory) & (UnixFileMode.OtherWrite | UnixFileMode.StickyBit)) == UnixFileMode.OtherWrite;
 
     /// <summary>

@@ -91,16 +91,21 @@ internal sealed class HybridLogCompactor(
         HasWork && (!_isWaitingForSpace || (Math.Max(_truncateAt, log.BeginAddress) & -_stepBytes) > store.ReclaimedEnd);
 
     /// <summary>True if compaction has work, and entries have already written enough for the next pass over the log.</summary>
-    public bool IsBehind => _pass.WrittenBytes >= MinGarbageBytes && HasWork;
-
-    /// <summary>Less garbage is not worth a pass over the log, even on a full disk.</summary>
-    private long MinGarbageBytes => _pageBytes / 4;
+    public bool IsBehind => _pass.WrittenBytes >= _pageBytes / 4 && HasWork;
 
     /// <summary>
-    /// True if pages below the log's begin still take disk space. Compares pages, because the log begins behind the
+    /// The unit in which a tight disk gets space back. A shortage can depend on less than a page of dropped data, such as the copy of a small move.
+    /// </summary>
+    private long TightUnit => store is { IsShortOfSpace: true, HasDroppedData: true, MustBeginAtPage: false } ? _stepBytes : _pageBytes;
+
+    /// <summary>Less garbage is not worth a pass over the log, even on a full disk.</summary>
+    private long MinGarbageBytes => TightUnit / 4;
+
+    /// <summary>
+    /// True if pages below the log's begin still take disk space. Compares whole units, because the log begins behind the
     /// first bytes of page 0.
     /// </summary>
-    private bool HasUnreclaimedPages => log.BeginAddress / _pageBytes > store.ReclaimedEnd / _pageBytes;
+    private bool HasUnreclaimedPages => log.BeginAddress / TightUnit > store.ReclaimedEnd / TightUnit;
 
     private bool IsCompacting => _end != 0 || _truncateAt != 0 || (IsWorthCopying && GetPieceEnd(log.TailAddress) > log.BeginAddress);
 
@@ -196,7 +201,7 @@ internal sealed class HybridLogCompactor(
     {
         var length = store.LogBytes;
         var enough = Math.Min(length * MinGarbageOnTightDisk, Math.Max(MinGarbageBytes, store.BytesForWrites));
-        return length >= 2 * _pageBytes && length - store.LiveBytes >= enough
+        return length >= 2 * TightUnit && length - store.LiveBytes >= enough
             && (log.BeginAddress < _pass.End || _pass.NewGarbage >= MinGarbageBytes);
     }
 
@@ -209,7 +214,7 @@ internal sealed class HybridLogCompactor(
         var begin = log.BeginAddress;
         var length = log.TailAddress - begin;
         var piece = Math.Max(length - (2 * store.LiveBytes), store.IsDiskTight ? Math.Min(length, store.FreeBytes) / 4 : length / 16);
-        var unit = store.IsDiskTight || store.MustBeginAtPage ? _pageBytes : _stepBytes;
+        var unit = store.IsDiskTight || store.MustBeginAtPage ? TightUnit : _stepBytes;
         return Math.Min(Math.Min(limit, window.FarthestHead), begin + Math.Max(unit, piece)) & -unit;
     }
 

@@ -1,9 +1,7 @@
 using System.Net;
-using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Tenants.Balancing;
 using RaftKv.Consensus.Transport;
 using RaftKv.Engine;
-using RaftKv.Engine.Io;
 using RaftKv.Hosting;
 using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Disasters;
@@ -17,7 +15,7 @@ internal sealed class Fleet
     /// <summary>Absence of a member after which an empty node without Join takes its place.</summary>
     public static readonly TimeSpan ReplacementWait = TimeSpan.FromSeconds(15);
 
-    public static readonly string DataPath = CreateDataPath();
+    public static readonly string DataPath = Path.GetFullPath("/mounted");
 
     private const string Service = "nodes";
     private const int TwinHost = 99;
@@ -99,14 +97,6 @@ internal sealed class Fleet
     }
 
     public override string ToString() => $"{_size} nodes, {Founding}, {_founders} founders, {_groups} groups";
-
-    /// <summary>A start reads the modes of the data directory and of its log from the real disk. Both stay empty there.</summary>
-    private static string CreateDataPath()
-    {
-        var path = Path.Combine(AppContext.BaseDirectory, "mounted");
-        DataDirectory.CreateDurably(new PhysicalFileSystem(), Path.Combine(path, "wal"));
-        return path;
-    }
 
     private static string AddressOf(int host) => $"192.0.2.{host}:7001";
 
