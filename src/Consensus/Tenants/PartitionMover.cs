@@ -87,6 +87,9 @@ public sealed class PartitionMover : Operation
     /// <summary>Nanoseconds between two attempts for which a node has no room: the first pause, which doubles up to the longest.</summary>
     private const long FirstShortagePause = 10_000_000_000, LongestShortagePause = 600_000_000_000;
 
+    /// <summary>Nanoseconds in which the nodes apply the end of a copy, and report a shortage that it has caused.</summary>
+    private const long ReportTime = 1_000_000_000;
+
     private readonly IOperationExecutor _executor;
     private readonly PartitionMoveRecord _move;
     private readonly ulong _order;
@@ -139,6 +142,7 @@ public sealed class PartitionMover : Operation
     // Next step after the measurement of the log times.
     private Step _afterTimes;
     private ulong _lastRevision;
+    private bool _hasWaitedForReports;
     private bool _isReleased;
     private bool _isStopped;
 
@@ -214,6 +218,9 @@ public sealed class PartitionMover : Operation
 
     /// <summary>True if the partition changes so fast that the move may take much longer than its copy. Thread-safe.</summary>
     public bool IsLong => Volatile.Read(ref _rounds) >= ManyRounds;
+
+    /// <summary>True if the move pauses between its copy and its release, after which it cannot be taken back.</summary>
+    public bool WaitsForReports { get; init; }
 
     public void Start() => SubmitStep(Step.BeginExport);
 
@@ -354,7 +361,7 @@ public sealed class PartitionMover : Operation
     {
         Invariant.That(BeginExportCommand.TryReadResult(result, out _, out var transfer), "the result of BeginExport cannot be read");
         (_transferNumber, _part, _last, _rounds, _targetIndex) = (transfer.Number, 0, null, 0, 0);
-        (_copiedBytes, _changedBytes) = (0, 0);
+        (_copiedBytes, _changedBytes, _hasWaitedForReports) = (0, 0, false);
         _collections = new SplitCollections(isSelective: _targets.Length > 1 && BeginExportCommand.MarksRenames(result));
         if (transfer.Phase != PartitionPhase.Released)
         {
@@ -461,7 +468,9 @@ public sealed class PartitionMover : Operation
         var isSmall = writeStep == Step.WriteChanges ? page.Records.Length <= _releaseBytes : page.Records.IsEmpty;
         if (!page.HasMore && isSmall && !_collections.TryDelayRelease(page.Records))
         {
-            if (next == Step.Release)
+            if (next == Step.Release && WaitsForReports && !_hasWaitedForReports)
+                WaitForReports();
+            else if (next == Step.Release)
                 MeasureTimes(next);
             else
                 SubmitStep(next);
@@ -477,6 +486,12 @@ public sealed class PartitionMover : Operation
         _part++;
         DistributeRecords(page.Records);
         SubmitStep(writeStep);
+    }
+
+    private void WaitForReports()
+    {
+        _hasWaitedForReports = true;
+        SubmitStep(Step.ReadChanges, _executor.Now + ReportTime);
     }
 
     private void OnReleased(in CommandResult result)

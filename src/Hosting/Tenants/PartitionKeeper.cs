@@ -174,7 +174,10 @@ internal sealed class PartitionKeeper(
     private async Task<PartitionMoveRecord?> SendAsync(ActiveMove moving, PartitionMoveRecord move, ulong order, CancellationToken leadership)
     {
         var ended = new TaskCompletionSource<MoveOutcome>(TaskCreationOptions.RunContinuationsAsynchronously);
-        var mover = new PartitionMover(executor, move, order, longestCommand, (_, outcome) => ended.TrySetResult(outcome));
+        var mover = new PartitionMover(executor, move, order, longestCommand, (_, outcome) => ended.TrySetResult(outcome))
+        {
+            WaitsForReports = await moves.IsAutomaticAsync(move, stopping).ConfigureAwait(false),
+        };
         moving.Mover = mover;
         mover.Start();
         // The loop below can wait for the catalogue for seconds, while the next leader runs the move.

@@ -20,6 +20,14 @@ internal sealed class PartitionMoves(Catalogue catalogue, GroupRequests requests
     public IAsyncEnumerable<PartitionMoveDescription> ListMovesAsync(CancellationToken cancellationToken) =>
         new GuardedEnumerable<PartitionMoveDescription>(ListEachMoveAsync(cancellationToken));
 
+    /// <summary>True if the cluster has decided a move or split itself, and so may take it back.</summary>
+    public static bool IsAutomatic(PartitionMoveRecord move, TenantRecord tenant) => tenant.Partitions.Any(
+        partition => partition.Route == move.Source && (move.Halves.Count > 0 ? tenant.IsTargetAutomatic : partition.IsPlaced));
+
+    /// <summary>Like <see cref="IsAutomatic"/>, with this node's replica of the catalogue.</summary>
+    public async Task<bool> IsAutomaticAsync(PartitionMoveRecord move, CancellationToken cancellationToken) =>
+        await catalogue.ReadLocalRecordAsync(move.Tenant, cancellationToken).ConfigureAwait(false) is { } tenant && IsAutomatic(move, tenant);
+
     /// <summary>Returns the moves in this node's replica of the catalogue, without a request to other nodes.</summary>
     public async Task<List<PartitionMoveRecord>> ReadMovesLocallyAsync(CancellationToken cancellationToken)
     {

@@ -86,7 +86,9 @@ internal sealed class LoadReports : IKeeper
             _runtime.Messages.Report(_sent.Leader, report.Write());
     }
 
-    private static bool IsDiskShort(Shard shard) => shard.Context.Health.RefusalOfWrites?.Kind == RefusalKind.DiskFull;
+    /// <summary>True also while writes still wait for space. A small copy would be complete before they are refused.</summary>
+    private static bool IsDiskShort(Shard shard) =>
+        shard.Context.Health is { IsStoreShort: true } or { RefusalOfWrites.Kind: RefusalKind.DiskFull };
 
     /// <summary>Returns the <see cref="LoadReport.DiskRoom"/> of a shard. Runs on its thread.</summary>
     private static long MeasureDiskRoom(Shard shard) =>

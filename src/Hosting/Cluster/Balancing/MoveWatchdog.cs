@@ -40,14 +40,11 @@ internal sealed partial class MoveWatchdog(
         {
             if (await Catalogue.ReadAsync(TenantRecord.KeyOf(move.Tenant), TenantRecord.Read, ReadConsistency.Stale, cancellationToken)
                 .ConfigureAwait(false) is { } tenant
-                && IsAutomatic(move, tenant.Record)
+                && PartitionMoves.IsAutomatic(move, tenant.Record)
                 && (FindTrouble(move) ?? await FindVetoAsync(move, tenant.Record, cancellationToken).ConfigureAwait(false)) is { } reason)
                 await TakeBackAsync(move, tenant, reason, cancellationToken).ConfigureAwait(false);
         }
     }
-
-    private static bool IsAutomatic(PartitionMoveRecord move, TenantRecord tenant) => tenant.Partitions.Any(
-        partition => partition.Route == move.Source && (move.Halves.Count > 0 ? tenant.IsTargetAutomatic : partition.IsPlaced));
 
     [LoggerMessage(942, LogLevel.Warning, "{action}")]
     private static partial void LogTakenBack(ILogger logger, string action);
@@ -91,7 +88,7 @@ internal sealed partial class MoveWatchdog(
         var key = PartitionMoveRecord.KeyOf(move.Partition);
         var stored = await Catalogue.ReadAsync(BalanceRecord.Key, BalanceRecord.Read, cancellationToken).ConfigureAwait(false);
         var (present, revision) = await Catalogue.FindMoveAsync(key, cancellationToken).ConfigureAwait(false);
-        if (present is not { IsDone: false, IsCancelled: false } || !IsAutomatic(present, tenant.Record)
+        if (present is not { IsDone: false, IsCancelled: false } || !PartitionMoves.IsAutomatic(present, tenant.Record)
             || keeper.FindMover(move.Partition) is { IsReleased: true })
             return;
         var cancelled = present.Cancel(tenant.Record);
