@@ -6,7 +6,8 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Members;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class MembersTests
 {
-    private static readonly ulong[] Seeds = [5, 10, 16, 17, 35, 59, 88];
+    // In seed 19, a small store must free the copy of a move. In 66 and 87, a move would be complete before its shortage is reported.
+    private static readonly ulong[] Seeds = [5, 10, 16, 17, 19, 35, 59, 66, 87, 88];
 
     [Fact]
     public async Task No_sequence_of_mounts_lost_disks_and_absences_ends_badly()
