@@ -93,13 +93,11 @@ internal sealed class HybridLogCompactor(
     /// <summary>True if compaction has work, and entries have already written enough for the next pass over the log.</summary>
     public bool IsBehind => _pass.WrittenBytes >= _pageBytes / 4 && HasWork;
 
-    /// <summary>
-    /// The unit in which a tight disk gets space back. A shortage can depend on less than a page of dropped data, such as the copy of a small move.
-    /// </summary>
-    private long TightUnit => store is { IsShortOfSpace: true, HasDroppedData: true, MustBeginAtPage: false } ? _stepBytes : _pageBytes;
+    /// <summary>The unit in which a tight disk gets space back. A shortage can depend on less than a page, such as a small move's copy.</summary>
+    private long TightUnit => store is { IsShortOfSpace: true, MustBeginAtPage: false } ? _stepBytes : _pageBytes;
 
     /// <summary>Less garbage is not worth a pass over the log, even on a full disk.</summary>
-    private long MinGarbageBytes => TightUnit / 4;
+    private long MinGarbageBytes => Math.Clamp(store.LogBytes / 16, TightUnit / 4, _pageBytes / 4);
 
     /// <summary>
     /// True if pages below the log's begin still take disk space. Compares whole units, because the log begins behind the
