@@ -40,7 +40,10 @@ internal sealed class HistoryRead(int longestCommand)
     /// <summary>True if the changes should be left out.</summary>
     public bool ShouldGiveUp(long now, bool hasLeader) => now - _startedAt >= (hasLeader ? Limit : LimitWithoutLeader);
 
-    /// <summary>Lowers <see cref="Bytes"/> after the first timeout, because the link may be too slow. Returns false at any other failure.</summary>
+    /// <summary>
+    /// Lowers <see cref="Bytes"/> after the first timeout of a read or an activation, because a link may be too slow. Returns false at any other
+    /// failure.
+    /// </summary>
     public bool TryReadLess(long now)
     {
         if (_isReduced || now - _startedAt < LimitWithoutLeader)

@@ -222,6 +222,9 @@ public sealed class PartitionMover : Operation
     /// <summary>True if the move pauses between its copy and its release, after which it cannot be taken back.</summary>
     public bool WaitsForReports { get; init; }
 
+    /// <summary>True if the new group has a leader, and the command with the history has not reached it in time.</summary>
+    private bool IsActivationTooSlow => _step == Step.Activate && _executor.Now >= Deadline && _executor.IsLeaderReachable(Route.Group);
+
     public void Start() => SubmitStep(Step.BeginExport);
 
     /// <summary>
@@ -269,7 +272,7 @@ public sealed class PartitionMover : Operation
             // Clients go on writing keys while the release waits for a transaction.
             if (_step == Step.Release && _executor.Now - _targets[0].ShiftKnownAt > 10 * ShiftValidFor)
                 MeasureTimes(Step.Release);
-            else if (_step == Step.ReadHistory && _history.TryReadLess(_executor.Now))
+            else if ((_step == Step.ReadHistory || IsActivationTooSlow) && _history.TryReadLess(_executor.Now))
                 SubmitStep(Step.ReadHistory);
             else
                 Submit(_executor.Now + RetryAfter);

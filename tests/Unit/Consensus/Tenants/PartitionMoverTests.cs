@@ -412,6 +412,15 @@ public sealed class PartitionMoverTests : IDisposable
         Assert.InRange(slow.Now / 1_000_000, 1_000, 1_100);
     }
 
+    [Fact]
+    public void A_slow_link_to_the_new_group_gets_a_shorter_history()
+    {
+        var positions = Enumerable.Range(0, 40).Select(_ => Do(static into => PutCommand.Encode(into, "k"u8, new byte[100_000])).Revision).ToList();
+        var slow = new SlowHistory(_groups) { MaxActivation = 1_000_000 };
+        Assert.Equal(MoveOutcome.Moved, slow.Move());
+        Assert.Equal(1, Watch(2, positions[^2])?.Count);
+    }
+
     public void Dispose() => _groups.Dispose();
 
     private static MoveOutcome Move(IOperationExecutor executor, PartitionMoveRecord move, int longestCommand)
@@ -547,6 +556,9 @@ public sealed class PartitionMoverTests : IDisposable
         /// <summary>A read that asks for more bytes always times out.</summary>
         public uint MaxBytes { get; init; } = uint.MaxValue;
 
+        /// <summary>A longer activation times out.</summary>
+        public int MaxActivation { get; init; } = int.MaxValue;
+
         /// <summary>Runs once, before the first records arrive.</summary>
         public Action? BeforeImport { get; set; }
 
@@ -567,7 +579,9 @@ public sealed class PartitionMoverTests : IDisposable
             while (_waiting is { } operation)
             {
                 _waiting = null;
-                Now = IsTooLarge(operation) ? operation.Deadline : Math.Min(operation.Deadline, Math.Max(AnswersAfter, operation.NotBefore));
+                Assert.True(Now < 60_000_000_000, "the move does not end");
+                var isTooLarge = CommandEnvelope.Kind(operation.Command.Span) == CommandKind.Activate || IsTooLarge(operation);
+                Now = isTooLarge ? operation.Deadline : Math.Min(operation.Deadline, Math.Max(AnswersAfter, operation.NotBefore));
                 if (Now < operation.Deadline)
                 {
                     groups.Submit(operation);
@@ -590,7 +604,8 @@ public sealed class PartitionMoverTests : IDisposable
                 before();
             }
 
-            if (kind == CommandKind.ReadHistory && (AnswersAfter > Now || IsTooLarge(operation)))
+            if (kind == CommandKind.Activate ? operation.Command.Length > MaxActivation
+                : kind == CommandKind.ReadHistory && (AnswersAfter > Now || IsTooLarge(operation)))
                 _waiting = operation;
             else
                 groups.Submit(operation);
