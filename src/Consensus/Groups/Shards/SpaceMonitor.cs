@@ -194,6 +194,8 @@ internal sealed partial class SpaceMonitor(ReplicaTable replicas, ShardTime time
 
     private void OnShortChanged()
     {
+        // A move of the cluster's own is taken back only until its release.
+        host.OnHealthChanged();
         if (_isShort)
         {
             Sometimes.Reached(Sometimes.StoreShortOfSpace);

@@ -81,7 +81,7 @@ internal sealed class LoadReports : IKeeper
         if (_runtime.FeatureLevel < BalanceLimits.Level)
             return;
         if (_sent.Leader == Self)
-            _received[Self] = (report, _runtime.Now);
+            Store(report);
         else if (_sent.Leader != 0)
             _runtime.Messages.Report(_sent.Leader, report.Write());
     }
@@ -101,8 +101,16 @@ internal sealed class LoadReports : IKeeper
         _ = Task.Run(() =>
         {
             if (LoadReport.TryRead(json) is { } report)
-                _received[report.Node] = (report, _runtime.Now);
+                Store(report);
         });
+    }
+
+    private void Store(LoadReport report)
+    {
+        _received[report.Node] = (report, _runtime.Now);
+        // The next round of the watchdog could come after the release of a small move.
+        if (report.MemoryRoom < 0 || report.DiskRoom < 0)
+            _runtime.Owner?.OnHealthChanged();
     }
 
     /// <summary>Runs on the thread of the shard.</summary>
