@@ -198,7 +198,7 @@ internal sealed class HybridLogCompactor(
     private bool HasGarbageForTightDisk()
     {
         var length = store.LogBytes;
-        var enough = Math.Min(length * MinGarbageOnTightDisk, Math.Max(MinGarbageBytes, store.BytesForWrites));
+        var enough = Math.Min(length * MinGarbageOnTightDisk, Math.Max(MinGarbageBytes, store.IsShortOfSpace ? 0 : store.BytesForWrites));
         return length >= 2 * TightUnit && length - store.LiveBytes >= enough
             && (log.BeginAddress < _pass.End || _pass.NewGarbage >= MinGarbageBytes);
     }

@@ -62,11 +62,12 @@ internal sealed class DiskReserve
     }
 
     /// <summary>Allocates the reserve if twice its size is free. With less, it would be needed again at once.</summary>
-    public void TryAllocate()
+    /// <param name="enough">Free bytes that suffice beside the reserve, if they are fewer than its size.</param>
+    public void TryAllocate(long enough = long.MaxValue)
     {
         lock (_gate)
         {
-            if (!_isHeld && _files.FreeBytes(_directory) / 2 >= Bytes)
+            if (!_isHeld && _files.FreeBytes(_directory) - Bytes >= Math.Min(Bytes, enough))
                 Allocate(Bytes);
         }
     }

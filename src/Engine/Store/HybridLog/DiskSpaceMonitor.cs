@@ -69,12 +69,12 @@ internal sealed class DiskSpaceMonitor(IFileSystem files, string directory, Disk
     /// <param name="liveBytes">Bytes of live records.</param>
     public void Measure(long unwritten, long others = 0, long liveBytes = 0)
     {
+        var needed = others + unwritten + RequiredBytes;
         if (!reserve.IsHeld)
-            reserve.TryAllocate();
+            reserve.TryAllocate(HasDroppedData ? needed : long.MaxValue);
         var free = files.FreeBytes(directory);
         FreeBytes = free - others - unwritten;
         UnwrittenBytes = unwritten;
-        var needed = others + unwritten + RequiredBytes;
         _isTight = !reserve.IsHeld || free / 2 < needed + reserve.Bytes;
         BytesForCopies = _isTight ? FreeBytes + (reserve.IsHeld ? reserve.Bytes : 0) - (reserve.Bytes / 8) : FreeBytes;
 
