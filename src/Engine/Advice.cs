@@ -11,5 +11,8 @@ public static class Advice
     /// <summary>For data that no other node has.</summary>
     public const string Restore = $"move the directory aside and keep it, then restore a backup or recover a copy; see {WorstDay}";
 
+    /// <summary>For a directory that does not show whether the other nodes can do without it.</summary>
+    public const string RejoinOrRestore = $"this node may be the only voter of a group: {Rejoin}. Otherwise {Restore}";
+
     public const string WorstDay = "docs/guide/worst-day.md";
 }

@@ -43,6 +43,7 @@ public partial class PurityTests
         ["src/Engine/Wal/Index/WalIndex.cs"] = ["Lock"],
         ["src/Engine/Wal/Write/WalSegmentAllocator.cs"] = ["Lock"],
         ["src/Engine/Store/HybridLog/DiskReserve.cs"] = ["Lock"],
+        ["src/Engine/Store/HybridLog/DropCounter.cs"] = ["Interlocked"],
         ["src/Engine/Store/HybridLog/HybridLogDevice.cs"] = ["Interlocked", "Lock"],
         ["src/Engine/Store/HybridLog/HybridLogParity.cs"] = ["Lock"],
         ["src/Engine/Store/HybridLog/HybridLogSegments.cs"] = ["Lock"],

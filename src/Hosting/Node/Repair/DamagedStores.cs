@@ -33,7 +33,7 @@ internal sealed class DamagedStores(OpenNode open, IFileSystem files, ILogger lo
             throw new StoreDamagedException(
                 environment.IsAlone || map.DependsOn(self, members)
                     ? $"{damage.Message}. No other node has this data, so nothing was changed: {Advice.Restore}"
-                    : $"{damage.Message}. Nothing was changed, because {DirectoryInspection.FromPeersOrBackup}",
+                    : $"{damage.Message}. Nothing was changed, because {Advice.RejoinOrRestore}",
                 damage);
         Sometimes.Reached(Sometimes.StoreSetAside);
         var path = directory.StorePath(store);

@@ -32,9 +32,6 @@ internal sealed class DirectoryInspection
     /// <summary>Remedy for data that no other node has.</summary>
     public const string FromBackup = $"no other node has this data: {Advice.Restore}";
 
-    /// <summary>Remedy if the directory does not show whether the other nodes can do without it.</summary>
-    public const string FromPeersOrBackup = $"this node may be the only voter of a group: {Advice.Rejoin}. Otherwise {Advice.Restore}";
-
     private readonly OverlayFileSystem _files;
     private readonly IFileSystem _disk;
     private readonly string _path;
@@ -109,7 +106,7 @@ internal sealed class DirectoryInspection
         // Without the lists, the remedy must not assume that other nodes have the data.
         bool CanOthersRepair(int store, IReadOnlyDictionary<uint, WalRecoveredGroup>? intactLog) =>
             members is not null && groups is not null && groups.FindUnrepairable(store, stores, identity.Number, members, intactLog) is null;
-        var lastResort = members is null || groups is null || groups.DependsOn(identity.Number, members) ? FromBackup : FromPeersOrBackup;
+        var lastResort = members is null || groups is null || groups.DependsOn(identity.Number, members) ? FromBackup : Advice.RejoinOrRestore;
         var remedy = Enumerable.Range(0, stores).All(store => CanOthersRepair(store, null)) ? FromPeers : lastResort;
         var log = ReadLog(identity, remedy, out var isLogIntact);
         for (var store = 0; store < stores; store++)

@@ -298,7 +298,7 @@ internal static class NodeStarter
         {
             var remedy = environment.IsAlone || directory.Groups.Current.DependsOn(directory.Identity.Number, directory.Members.Current)
                 ? DirectoryInspection.FromBackup
-                : directory.FindGroupWithoutOtherReplica() is null ? DirectoryInspection.FromPeers : DirectoryInspection.FromPeersOrBackup;
+                : directory.FindGroupWithoutOtherReplica() is null ? DirectoryInspection.FromPeers : Advice.RejoinOrRestore;
             throw new WalDamagedException($"{damage.Message} What to do: {remedy}.");
         }
     }
