@@ -188,7 +188,9 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             [.. replicas.Select(r => members.NameOf(ReplicaId.NodeOf(r))).Order(StringComparer.Ordinal)];
         var groups = runtime.Views.Select(v => new GroupDescription(
             v.Group,
-            v.Leader == 0 ? null : members.NameOf(v.Leader),
+            // A learner never campaigns, and so keeps a leader that is gone.
+            v.Leader == 0 || (v.HasReplica && !Majorities.Votes(Number, v.Configuration) && !runtime.IsConnected(v.Leader))
+                ? null : members.NameOf(v.Leader),
             v.Term,
             v.CommitIndex,
             v.AppliedIndex,

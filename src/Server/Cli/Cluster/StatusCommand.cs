@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
+using System.Net;
 using System.Text;
 using RaftKv.AspNetCore.Http;
 using RaftKv.Consensus.Groups;
@@ -206,9 +207,11 @@ internal static class StatusCommand
             using var answer = await client.GetAsync(NodeClient.UriOf(endpoint, "/v1/cluster"), cancellation);
             EndpointError.RefuseForeignAnswer(endpoint, answer);
             var text = Encoding.UTF8.GetString(await answer.Content.ReadAsByteArrayAsync(cancellation));
-            // An application has further reasons: it has no access rule, or its node still looks for the cluster.
-            if (!answer.IsSuccessStatusCode && ListenAddress.HasPath(endpoint) && answer.Content.Headers.ContentType?.MediaType == "text/plain")
-                throw new CommandLineException(ExitCode.Failed, text.Trim());
+            // A node can still look for its cluster. An application can also lack an access rule.
+            var hasReason = answer.StatusCode == HttpStatusCode.ServiceUnavailable
+                || (!answer.IsSuccessStatusCode && ListenAddress.HasPath(endpoint));
+            if (hasReason && answer.Content.Headers.ContentType?.MediaType == "text/plain")
+                throw new CommandLineException(ListenAddress.HasPath(endpoint) ? ExitCode.Failed : ExitCode.Unreachable, text.Trim());
             answer.EnsureSuccessStatusCode();
             return text;
         }
