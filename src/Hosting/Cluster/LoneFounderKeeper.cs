@@ -11,7 +11,8 @@ namespace RaftKv.Hosting.Cluster;
 /// as after a missing mount, or the member is an old machine of a lost cluster. Only an operator can tell which.
 /// </summary>
 /// <remarks>
-/// Invariant: a claimed founder that needs no other node's vote serves no more, also after a restart: <c>LoneFounderTests</c>.
+/// Invariant: a claimed founder that needs no other node's vote serves no more. Unless the claim is mutual, that outlasts the
+/// claimant and any restart: <c>LoneFounderTests</c>.
 /// Invariant: a new founder that other machines can reach accepts no request until they have had the time to claim it: <c>LoneFounderTests</c>.
 /// </remarks>
 internal sealed class LoneFounderKeeper(OpenNode open) : IKeeper
@@ -30,7 +31,7 @@ internal sealed class LoneFounderKeeper(OpenNode open) : IKeeper
 
     /// <summary>Describes the claim for the status of a founder whose cluster has grown; null if there is none. Thread-safe.</summary>
     public string? Problem =>
-        _claim is { } claim && open.Runtime.Now - claim.Time <= MaxSilence ? $"a member of an earlier cluster still runs: {claim.Text}" : null;
+        _claim is { } claim && open.Runtime.Now - claim.Time <= MaxSilence ? $"a member of another cluster still runs: {claim.Text}" : null;
 
     private bool IsOnlyVoter => open.Runtime.Meta.Configuration is { Voters: [_], IsJoint: false } voters
         && Majorities.Votes(open.Directory.Identity.Number, voters);
@@ -47,8 +48,9 @@ internal sealed class LoneFounderKeeper(OpenNode open) : IKeeper
             return;
         }
 
-        if (!(open.Directory.IsNew || open.Starts.AwaitsClaims) || open.Runtime.Members is not { Version: 1, Members: [var self] }
-            || !HostPort.TryParse(self.Address, AddressUse.Advertise, out var own, out _) || own.IsLoopback)
+        var members = open.Runtime.Members;
+        if (!(open.Starts.AwaitsClaims || (open.Directory.IsNew && members is { Version: 1, Members.Count: 1 }))
+            || !HostPort.TryParse(members.Members[0].Address, AddressUse.Advertise, out var own, out _) || own.IsLoopback)
             return;
         // A start that ends during the wait leaves it to the next one.
         open.Starts.BeginAwaitingClaims();
@@ -74,9 +76,9 @@ internal sealed class LoneFounderKeeper(OpenNode open) : IKeeper
         var isMeant = request.Claims == self.Name && (self.ClusterName is "" || self.ClusterName == request.ClusterName);
         if (!isMeant || !RaftKvOptions.IsName(request.Name) || request.MemberOf == self.Cluster || !HasFoundedAlone(self, members))
             return;
-        // If each cluster has known the other one's node, all of them were empty at one founding, and neither can be preferred.
-        if (!members.Members.Concat(members.FormerMembers).Any(known => known.Name == request.Name))
-            node.Runtime.Refusals.RecordStrangersClaim($"node {request.Name} of cluster {request.MemberOf:x16} knows this node as its {self.Name}");
+        node.Runtime.Refusals.RecordStrangersClaim(new(
+            $"node {request.Name} of cluster {request.MemberOf:x16} knows this node as its {self.Name}",
+            IsMutual: members.Members.Concat(members.FormerMembers).Any(known => known.Name == request.Name)));
     }
 
     /// <summary>False for a recovered survivor, whose id an operator has drawn anew, and which the lost nodes still claim.</summary>
@@ -86,7 +88,7 @@ internal sealed class LoneFounderKeeper(OpenNode open) : IKeeper
 
     private void TakeClaim()
     {
-        if (open.Runtime.Refusals.TakeStrangersClaim() is not { } text)
+        if (open.Runtime.Refusals.TakeStrangersClaim() is not var (text, isMutual))
             return;
         _claim = new(text, open.Runtime.Now);
         if (open.Own.Current is not { FounderCount: 1, Number: 1 } || !IsOnlyVoter)
@@ -94,7 +96,11 @@ internal sealed class LoneFounderKeeper(OpenNode open) : IKeeper
         try
         {
             // Written first, because the process can exit as soon as the node has failed.
-            DirectoryMark.Claimed.Set(open.Directory);
+            // With a mutual claim, both nodes were empty at one of the foundings. A mark could outlast the last missing mount.
+            if (isMutual)
+                open.Starts.BeginAwaitingClaims();
+            else
+                DirectoryMark.Claimed.Set(open.Directory);
         }
         finally
         {

@@ -203,7 +203,7 @@ public sealed class LateMountTests
     [InlineData("wal", "log and store do not belong together")]
     [InlineData("recovering", "was interrupted")]
     [InlineData("removed", "was removed from the cluster")]
-    [InlineData("claimed", "its earlier cluster still has a member")]
+    [InlineData("claimed", "a member of another cluster claims it")]
     public async Task The_doctor_finds_what_a_start_refuses(string file, string problem)
     {
         await using var cluster = new TestCluster(1);

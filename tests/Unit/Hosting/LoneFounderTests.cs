@@ -14,7 +14,7 @@ namespace RaftKv.Tests.Unit.Hosting;
 [Trait(Timing.Name, Timing.Simulated)]
 public sealed class LoneFounderTests
 {
-    private const string Claimed = "its earlier cluster still has a member";
+    private const string Claimed = "a member of another cluster claims it";
 
     [Fact]
     public async Task A_late_claim_stops_a_founder_with_data_until_an_operator_deletes_the_mark()
@@ -36,6 +36,25 @@ public sealed class LoneFounderTests
 
         File.Delete(Path.Combine(cluster.DirectoryOf(0), "claimed"));
         Assert.Equal("second", (await (await cluster.StartAsync(0)).DefaultTenant.GetAsync("k"))?.Text);
+    }
+
+    [Fact]
+    public async Task A_mutual_claim_stops_a_founder_only_while_the_claimant_runs()
+    {
+        await using var cluster = new TestCluster(1);
+        var real = (await GrowAsync(cluster, 1))[0];
+        await real.StopAsync();
+        await EmptyFirstAsync(cluster);
+        await cluster.StartAllAsync();
+        var empty = real.Options.Copy();
+        empty.DataDirectory += "-empty";
+        await using (var joined = await RaftKvNode.StartAsync(empty))
+            await joined.DefaultTenant.PutAsync("k", "v");
+
+        await using (await RaftKvNode.StartAsync(real.Options))
+            Assert.Contains(Claimed, await cluster[0].Failure.WithPatience(), StringComparison.Ordinal);
+        await cluster.StopAsync(0);
+        Assert.Equal("v", (await (await cluster.StartAsync(0)).DefaultTenant.GetAsync("k"))?.Text);
     }
 
     [Fact]
@@ -128,7 +147,7 @@ public sealed class LoneFounderTests
         Assert.Equal(fails, await FailsAsync(node));
         if (fails)
             return;
-        Assert.Matches("earlier cluster still runs: another directory", node.Describe().Nodes[0].Problem);
+        Assert.Matches("another cluster still runs: another directory", node.Describe().Nodes[0].Problem);
         await Wait.UntilAsync(() => node.Describe().Nodes[0].Problem is null);
     }
 
@@ -151,7 +170,7 @@ public sealed class LoneFounderTests
         {
             var emptied = await cluster.StartAsync(0);
             await Assert.ThrowsAsync<UnavailableException>(async () => await emptied.DefaultTenant.PutAsync("k", "lost"));
-            Assert.Contains("its earlier cluster still has a member", await emptied.Failure, StringComparison.Ordinal);
+            Assert.Contains("a member of another cluster claims it", await emptied.Failure, StringComparison.Ordinal);
             await cluster.StopAsync(0);
         }
 

@@ -11,7 +11,7 @@ namespace RaftKv.Consensus.Groups.Peers;
 internal sealed class PeerRefusals
 {
     private readonly HashSet<ulong> _refusingPeers = [];
-    private string? _strangersClaim;
+    private StrangersClaim? _strangersClaim;
 
     /// <summary>Returns true if this node's identity is final.</summary>
     public Func<bool> IsFounded { get; set; } = static () => false;
@@ -30,14 +30,18 @@ internal sealed class PeerRefusals
     }
 
     /// <summary>Notes that a node of another cluster takes this node for one of its members.</summary>
-    public void RecordStrangersClaim(string reason)
+    public void RecordStrangersClaim(StrangersClaim claim)
     {
         lock (_refusingPeers)
-            _strangersClaim = reason;
+        {
+            // A claim that lasts is not hidden by a later one that does not.
+            if (_strangersClaim is not { IsMutual: false })
+                _strangersClaim = claim;
+        }
     }
 
-    /// <summary>Returns the reason of the latest such claim; null if there is no new one.</summary>
-    public string? TakeStrangersClaim()
+    /// <summary>Returns such a claim; null if there is no new one.</summary>
+    public StrangersClaim? TakeStrangersClaim()
     {
         lock (_refusingPeers)
         {
@@ -67,7 +71,7 @@ internal sealed class PeerRefusals
         if (members.Find(peer) is null)
         {
             if (code == RefusalCode.Incarnation)
-                RecordStrangersClaim(reason);
+                RecordStrangersClaim(new(reason));
             return false;
         }
 
@@ -86,3 +90,8 @@ internal sealed class PeerRefusals
         return code == RefusalCode.InUse || (code == RefusalCode.Incarnation && !HasServed()) || isolated;
     }
 }
+
+/// <summary>A node of another cluster takes this node for one of its members.</summary>
+/// <param name="Reason">Names that node, in a part of a sentence.</param>
+/// <param name="IsMutual">True if this node's cluster has had a member with the claimant's name.</param>
+internal sealed record StrangersClaim(string Reason, bool IsMutual = false);

@@ -13,12 +13,13 @@ internal sealed record DirectoryMark(string Name, string Problem, string Remedy)
     /// <summary>Nodes that were given up can be a majority of a group, and would serve it beside the cluster.</summary>
     public static readonly DirectoryMark Removed = new("removed", "this node was removed from the cluster", Advice.Rejoin);
 
-    /// <summary>The node would serve as a second cluster whenever the first one is silent.</summary>
+    /// <summary>The node would serve as a second cluster whenever the other one is silent.</summary>
     public static readonly DirectoryMark Claimed = new(
         "claimed",
-        "this node has founded a cluster alone, and its earlier cluster still has a member",
-        "if a disk is missing, mount it. To return to the earlier cluster, move the data directory aside, and start the node with --join (Join). "
-            + "To keep the new cluster, stop all nodes of the earlier one, and delete the file 'claimed' in the data directory");
+        "this node has founded a cluster alone, and a member of another cluster claims it",
+        "if a disk is missing, mount it. Otherwise choose the cluster that has your data; 'raftkv doctor' lists the data in this directory. "
+            + "For this cluster, stop all nodes of the other one, and delete the file 'claimed' in the data directory if it exists. "
+            + "For the other cluster, move the data directory aside, keep it, and start the node with --join (Join)");
 
     private static readonly DirectoryMark[] All = [Removed, Claimed];
 

@@ -37,10 +37,10 @@ internal sealed class SecondClusters(Fleet fleet, Scheduler scheduler, Findings 
         if (fleet.Founding != Founding.Lone)
             return AreAllFoundersEmpty || fleet.Computers.Count == 1;
         var names = node.Runtime.Members.Members.Concat(node.Runtime.Members.FormerMembers).Select(member => member.Name).ToHashSet();
-        // A cluster with three voters, or with a member of the claimant's name, looks like one that has replaced a lost cluster on purpose.
+        // A cluster with three voters looks like one that has replaced a lost cluster on purpose.
         if (names.Count >= 3)
             return true;
-        var claimants = fleet.Computers.Where(other => other.IsMounted && fleet.IsInCluster(other) && !names.Contains(other.Name));
+        var claimants = fleet.Computers.Where(other => other.IsMounted && fleet.IsInCluster(other));
         return claimants.Min(other => (long?)other.StartedAt) is not { } since
             || scheduler.Now - Math.Max(since, fleet.Computers[0].StartedAt) < ReachTime;
     }
