@@ -70,4 +70,7 @@ public interface IFile : IDisposable
 
     /// <summary>Releases the disk space of a range that is no longer read. Has no effect on file systems that do not support it.</summary>
     void Deallocate(long offset, long length);
+
+    /// <summary>False if <see cref="Deallocate"/> is known to have no effect.</summary>
+    bool CanDeallocate => true;
 }

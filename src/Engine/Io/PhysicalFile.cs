@@ -132,10 +132,12 @@ internal sealed class PhysicalFile(string path, SafeFileHandle handle) : IFile
             Write(offset, zeros.AsSpan(0, (int)Math.Min(zeros.Length, length - offset)));
     }
 
+    public bool CanDeallocate { get; private set; } = OperatingSystem.IsLinux();
+
     public void Deallocate(long offset, long length)
     {
-        if (OperatingSystem.IsLinux() && length > 0)
-            _ = NativeMethods.PunchHole(handle, offset, length);
+        if (CanDeallocate && length > 0)
+            CanDeallocate = NativeMethods.PunchHole(handle, offset, length) != PhysicalFileSystem.NotSupported;
     }
 
     public void EndDurableWrites()

@@ -240,6 +240,9 @@ public sealed class FasterStateStore : IStateStore
     /// <summary>End of the part of the log that takes no disk space any more.</summary>
     internal long ReclaimedEnd => _device.ReclaimedEnd;
 
+    /// <summary>True if compacting less than a page gives disk space back.</summary>
+    internal bool CanFreeSteps => !MustBeginAtPage && _device.CanFreeParts;
+
     /// <summary>Number of commands for which compaction waits: see <see cref="FasterOpenCommand"/>.</summary>
     internal int CompactionHolds { get; set; }
 

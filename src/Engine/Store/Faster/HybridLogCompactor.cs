@@ -94,7 +94,7 @@ internal sealed class HybridLogCompactor(
     public bool IsBehind => _pass.WrittenBytes >= _pageBytes / 4 && HasWork;
 
     /// <summary>The unit in which a tight disk gets space back. A shortage can depend on less than a page, such as a small move's copy.</summary>
-    private long TightUnit => store is { IsShortOfSpace: true, MustBeginAtPage: false } ? _stepBytes : _pageBytes;
+    private long TightUnit => store.IsShortOfSpace && store.CanFreeSteps ? _stepBytes : _pageBytes;
 
     /// <summary>Less garbage is not worth a pass over the log, even on a full disk.</summary>
     private long MinGarbageBytes => Math.Clamp(store.LogBytes / 16, TightUnit / 4, _pageBytes / 4);

@@ -80,6 +80,9 @@ internal sealed class HybridLogDevice : StorageDeviceBase
     /// <summary>The log below this address takes no disk space any more.</summary>
     public long ReclaimedEnd => _segments.ReclaimedEnd;
 
+    /// <inheritdoc cref="HybridLogSegments.CanFreeParts"/>
+    public bool CanFreeParts => _segments.CanFreeParts;
+
     /// <summary>Bytes of all segments on disk, without freed parts.</summary>
     public long DiskBytes => _segments.DiskBytes;
 
