@@ -8,7 +8,7 @@ namespace RaftKv.Consensus.Tenants;
 /// Invariant: the changes are left out only if the group has no leader for longer than an election takes, or does not
 /// answer for longer than a request may take (PartitionMoverTests).
 /// Invariant: all changes that the group still has are read, up to <see cref="MaxBytes"/>. If that takes too long, at least those since
-/// the start of the transfer are read, and <see cref="ReducedBytes"/> (PartitionMoverTests).
+/// the start of the transfer are read, and <see cref="ReducedBytes"/>, unless the new group cannot get them in time (PartitionMoverTests).
 /// </summary>
 /// <param name="longestCommand">Maximum length in bytes of a command between nodes.</param>
 internal sealed class HistoryRead(int longestCommand)
@@ -21,7 +21,7 @@ internal sealed class HistoryRead(int longestCommand)
     /// <summary>Time limits in nanoseconds: for a group without a leader, and for any group.</summary>
     private const long LimitWithoutLeader = 1_000_000_000, Limit = 5_000_000_000;
 
-    private readonly uint _maxBytes = (uint)Math.Clamp(longestCommand / 4, 1, MaxBytes);
+    private uint _maxBytes = (uint)Math.Clamp(longestCommand / 4, 1, MaxBytes);
     private long _startedAt;
     private bool _isReduced;
 
@@ -40,10 +40,18 @@ internal sealed class HistoryRead(int longestCommand)
     /// <summary>True if the changes should be left out.</summary>
     public bool ShouldGiveUp(long now, bool hasLeader) => now - _startedAt >= (hasLeader ? Limit : LimitWithoutLeader);
 
-    /// <summary>
-    /// Lowers <see cref="Bytes"/> after the first timeout of a read or an activation, because a link may be too slow. Returns false at any other
-    /// failure.
-    /// </summary>
+    /// <summary>Begins again with a quarter of the changes that could not be sent in time. Returns false if they are few already.</summary>
+    public bool TryShorten(long now, int sentBytes)
+    {
+        var sent = Math.Min(_maxBytes, (uint)sentBytes);
+        if (sent <= ReducedBytes)
+            return false;
+        _maxBytes = Math.Max(ReducedBytes, sent / 4);
+        Begin(now);
+        return true;
+    }
+
+    /// <summary>Lowers <see cref="Bytes"/> after the first timeout, because the link may be too slow. Returns false at any other failure.</summary>
     public bool TryReadLess(long now)
     {
         if (_isReduced || now - _startedAt < LimitWithoutLeader)

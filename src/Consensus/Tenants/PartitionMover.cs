@@ -272,7 +272,8 @@ public sealed class PartitionMover : Operation
             // Clients go on writing keys while the release waits for a transaction.
             if (_step == Step.Release && _executor.Now - _targets[0].ShiftKnownAt > 10 * ShiftValidFor)
                 MeasureTimes(Step.Release);
-            else if ((_step == Step.ReadHistory || IsActivationTooSlow) && _history.TryReadLess(_executor.Now))
+            else if (_step == Step.ReadHistory ? _history.TryReadLess(_executor.Now)
+                : IsActivationTooSlow && _history.TryShorten(_executor.Now, _targets[_targetIndex].History.Length))
                 SubmitStep(Step.ReadHistory);
             else
                 Submit(_executor.Now + RetryAfter);
@@ -521,11 +522,10 @@ public sealed class PartitionMover : Operation
             return;
         }
 
-        for (var i = 0; i < _targets.Length; i++)
+        for (var i = 0; isKnown && i < _targets.Length; i++)
         {
             _targets[i].History.Clear();
-            if (isKnown)
-                DividedHistory.Write(history, key => _targets.Length == 1 || HalfOf(key) == i, _targets[i].History);
+            DividedHistory.Write(history, key => _targets.Length == 1 || HalfOf(key) == i, _targets[i].History);
         }
 
         SubmitStep(Step.Activate);

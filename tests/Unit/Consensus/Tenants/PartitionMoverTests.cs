@@ -412,13 +412,19 @@ public sealed class PartitionMoverTests : IDisposable
         Assert.InRange(slow.Now / 1_000_000, 1_000, 1_100);
     }
 
-    [Fact]
-    public void A_slow_link_to_the_new_group_gets_a_shorter_history()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_slow_link_to_the_new_group_gets_a_shorter_history(bool isWrittenDuringMove)
     {
-        var positions = Enumerable.Range(0, 40).Select(_ => Do(static into => PutCommand.Encode(into, "k"u8, new byte[100_000])).Revision).ToList();
-        var slow = new SlowHistory(_groups) { MaxActivation = 1_000_000 };
+        List<ulong> positions = [];
+        Write();
+        var slow = new SlowHistory(_groups) { MaxActivation = 500_000, BeforeImport = isWrittenDuringMove ? Write : null };
         Assert.Equal(MoveOutcome.Moved, slow.Move());
         Assert.Equal(1, Watch(2, positions[^2])?.Count);
+
+        void Write() =>
+            positions.AddRange(Enumerable.Range(0, 40).Select(_ => Do(static into => PutCommand.Encode(into, "k"u8, new byte[100_000])).Revision));
     }
 
     public void Dispose() => _groups.Dispose();
