@@ -94,8 +94,10 @@ internal sealed class FaultDriver(Cluster cluster)
 
     private bool Apply(PlannedFault fault, Machine machine, SeededRandom random)
     {
+        // A wipe of the only final founder creates another cluster, which a client without data rightly refuses.
+        var mayFoundAgain = fault.Kind == FaultKind.Wipe && cluster.Remote.Machines.Count == 0;
         if (fault.DamagesForGood
-            && ((!machine.IsDamaged && cluster.Damaged >= cluster.MaxDamaged) || (fault.Kind != FaultKind.Wipe && !cluster.IsFoundedWithout(machine))
+            && ((!machine.IsDamaged && cluster.Damaged >= cluster.MaxDamaged) || (!mayFoundAgain && !cluster.IsFoundedWithout(machine))
                 || !cluster.HasQuorumsWithout(machine)))
             return false;
         switch (fault.Kind)
