@@ -1,6 +1,9 @@
 using System.Collections.Concurrent;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections.Features;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
+using Microsoft.Extensions.Options;
+using RaftKv.Engine.Io;
 
 namespace RaftKv.AspNetCore.Mapping;
 
@@ -8,7 +11,21 @@ namespace RaftKv.AspNetCore.Mapping;
 /// <param name="onFirstUse">Gets each socket once, the number of these connections with it, and the action that ends it.</param>
 internal sealed class MappedConnections(Action<Socket, int, Action> onFirstUse)
 {
+    /// <summary>With 128 KiB, 200 uploads fill a container of 512 MiB.</summary>
+    public const int ReadAheadBytes = 32 << 10;
+
     private readonly ConcurrentDictionary<Socket, bool> _open = new();
+
+    /// <summary>
+    /// Lets Kestrel read less ahead in a small container, unless the application has chosen an amount. Kestrel reads before a request reaches the
+    /// node, and Linux then enlarges the socket's buffer. Works only before the web server starts.
+    /// </summary>
+    public static void LimitReadAhead(IServiceProvider application, ClientSockets? container)
+    {
+        if (container is { IsInSmallContainer: true } && application.GetService<IOptions<SocketTransportOptions>>()?.Value is { } sockets
+            && sockets.MaxReadBufferSize == new SocketTransportOptions().MaxReadBufferSize)
+            sockets.MaxReadBufferSize = ReadAheadBytes;
+    }
 
     public Task RunAsync(HttpContext context, RequestDelegate next)
     {

@@ -15,9 +15,6 @@ public static class ClientBuffers
     /// </summary>
     private const int LeastBytes = 72 << 10, BookkeepingBytes = 4 << 10;
 
-    /// <summary>A larger container leaves all buffers for input to the kernel, because it has room for hundreds of full ones.</summary>
-    private const long SmallContainerBytes = 2L << 30;
-
     /// <summary>With this share, the buffer for input is left to the kernel.</summary>
     private const int EnoughBytes = 2 << 20;
 
@@ -29,6 +26,9 @@ public static class ClientBuffers
 
     private const int TcpLevel = 6, UnsentLowWaterOption = 25;
 
+    /// <summary>True if hundreds of clients with full buffers for input would fill the container.</summary>
+    public static bool IsSmall(long containerBytes) => containerBytes <= 2L << 30;
+
     /// <summary>Limits the socket of a port's connection number <paramref name="open"/>.</summary>
     public static void Limit(Socket socket, int open, long containerBytes, int nearMicroseconds = NearMicroseconds)
     {
@@ -37,7 +37,7 @@ public static class ClientBuffers
         {
             // Bytes under way do not count here, so this suits any distance.
             socket.SetRawSocketOption(TcpLevel, UnsentLowWaterOption, BitConverter.GetBytes((int)Math.Min(share / 2, MaxUnsentBytes)));
-            if (share >= EnoughBytes || containerBytes > SmallContainerBytes)
+            if (share >= EnoughBytes || !IsSmall(containerBytes))
                 return;
             // Linux doubles this size.
             if (TcpState.Of(socket) is { } state && state.RoundTripMicroseconds <= nearMicroseconds)

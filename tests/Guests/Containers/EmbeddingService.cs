@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.Runtime;
 using Microsoft.AspNetCore.Builder;
-using Microsoft.AspNetCore.Hosting;
 using Microsoft.Extensions.Logging;
 using RaftKv.AspNetCore;
 using RaftKv.Hosting;
@@ -23,8 +22,6 @@ internal static class EmbeddingService
 
         var builder = WebApplication.CreateSlimBuilder(arguments[1..]);
         builder.Logging.AddSimpleConsole(o => o.SingleLine = true).AddFilter("Microsoft.AspNetCore", LogLevel.Warning);
-        // The guide's line for small containers.
-        builder.WebHost.UseSockets(sockets => sockets.MaxReadBufferSize = 32 << 10);
         builder.Services.AddRaftKv(builder.Configuration.GetSection("RaftKv"));
         builder.Services.AddRaftKvRedisPort("127.0.0.1:6379");
         var app = builder.Build();

@@ -1,7 +1,12 @@
 using System.Collections.Concurrent;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
 using RaftKv.AspNetCore.Mapping;
+using RaftKv.Engine.Io;
 using RaftKv.Tests.Harness;
 using Xunit;
 
@@ -33,6 +38,25 @@ public sealed class MappedConnectionsTests
             using var client = new HttpClient(new SocketsHttpHandler { UseProxy = false });
             (await client.GetAsync(new Uri(web.Origin))).Dispose();
         }
+    }
+
+    [Theory]
+    [InlineData(256, 1 << 20, MappedConnections.ReadAheadBytes)]
+    [InlineData(2048, 1 << 20, MappedConnections.ReadAheadBytes)]
+    [InlineData(256, 4 << 20, 4 << 20)]
+    [InlineData(2049, 1 << 20, 1 << 20)]
+    [InlineData(0, 1 << 20, 1 << 20)]
+    public async Task Kestrel_reads_less_ahead_only_in_a_small_container_and_still_takes_long_requests(long mebibytes, int chosen, int expected)
+    {
+        await using var web = await MappedApplication.StartAsync(null, app =>
+        {
+            MappedConnections.LimitReadAhead(app.Services, mebibytes == 0 ? null : new ClientSockets(new(), mebibytes << 20));
+            app.Run(async context => await context.Response.WriteAsync($"{(await new StreamReader(context.Request.Body).ReadToEndAsync()).Length}"));
+        }, builder => builder.WebHost.UseSockets(sockets => sockets.MaxReadBufferSize = chosen)
+            .ConfigureKestrel(kestrel => kestrel.Limits.MaxRequestHeadersTotalSize = 256 << 10));
+
+        Assert.Equal(expected, web.App.Services.GetRequiredService<IOptions<SocketTransportOptions>>().Value.MaxReadBufferSize);
+        Assert.Equal("3000000", await web.TextAsync($"PUT / {new string('b', 3_000_000)}", ("Long", new string('h', 200_000))));
     }
 
     [Fact]
