@@ -1,9 +1,10 @@
 using System.Collections.Concurrent;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections.Features;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.Options;
-using RaftKv.Engine.Io;
+using RaftKv.Engine.Sockets;
 
 namespace RaftKv.AspNetCore.Mapping;
 
@@ -20,11 +21,17 @@ internal sealed class MappedConnections(Action<Socket, int, Action> onFirstUse)
     /// Lets Kestrel read less ahead in a small container, unless the application has chosen an amount. Kestrel reads before a request reaches the
     /// node, and Linux then enlarges the socket's buffer. Works only before the web server starts.
     /// </summary>
-    public static void LimitReadAhead(IServiceProvider application, ClientSockets? container)
+    public static void LimitReadAhead(IServiceProvider application, long? containerBytes)
     {
-        if (container is { IsInSmallContainer: true } && application.GetService<IOptions<SocketTransportOptions>>()?.Value is { } sockets
-            && sockets.MaxReadBufferSize == new SocketTransportOptions().MaxReadBufferSize)
+        if (containerBytes is not { } bytes || !ClientBuffers.IsSmall(bytes))
+            return;
+        var sockets = application.GetRequiredService<IOptions<SocketTransportOptions>>().Value;
+        if (sockets.MaxReadBufferSize == new SocketTransportOptions().MaxReadBufferSize)
             sockets.MaxReadBufferSize = ReadAheadBytes;
+        // HTTP/2 has a further buffer for each request. It grows with the container, because a small one slows distant clients down.
+        var http2 = application.GetRequiredService<IOptions<KestrelServerOptions>>().Value.Limits.Http2;
+        if (http2.InitialStreamWindowSize == new Http2Limits().InitialStreamWindowSize)
+            http2.InitialStreamWindowSize = (int)Math.Max(bytes / 4096, ushort.MaxValue);
     }
 
     public Task RunAsync(HttpContext context, RequestDelegate next)

@@ -34,7 +34,7 @@ internal sealed class MappedNode
     public MappedNode(RaftKvNode node, IServiceProvider application)
     {
         (_node, _application, _lifetime) = (node, application, application.GetRequiredService<IHostApplicationLifetime>());
-        MappedConnections.LimitReadAhead(application, ClientSockets.OfProcess);
+        MappedConnections.LimitReadAhead(application, ClientSockets.OfProcess?.ContainerBytes);
         var connections = new MappedConnections(static (socket, open, disconnect) => ClientSockets.OfProcess?.Add(socket, open, disconnect));
         var guards = new ApplicationBuilder(application).Use(connections.RunAsync).Use(ResponseGuard.RunAsync).Use(PathGuard.RunAsync);
         guards.Run(AdmitAsync);

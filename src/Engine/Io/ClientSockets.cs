@@ -30,7 +30,7 @@ public sealed class ClientSockets(ContainerMemory container, long limit)
     /// <summary>Null if the process has no container that counts sockets towards a limit.</summary>
     public static ClientSockets? OfProcess => Shared.Value;
 
-    public bool IsInSmallContainer => ClientBuffers.IsSmall(limit);
+    public long ContainerBytes => limit;
 
     public Func<Socket, TcpState?> Inspect { get; init; } = TcpState.Of;
 

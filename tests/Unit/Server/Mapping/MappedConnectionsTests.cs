@@ -2,11 +2,11 @@ using System.Collections.Concurrent;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using RaftKv.AspNetCore.Mapping;
-using RaftKv.Engine.Io;
 using RaftKv.Tests.Harness;
 using Xunit;
 
@@ -50,13 +50,25 @@ public sealed class MappedConnectionsTests
     {
         await using var web = await MappedApplication.StartAsync(null, app =>
         {
-            MappedConnections.LimitReadAhead(app.Services, mebibytes == 0 ? null : new ClientSockets(new(), mebibytes << 20));
+            MappedConnections.LimitReadAhead(app.Services, mebibytes == 0 ? null : mebibytes << 20);
             app.Run(async context => await context.Response.WriteAsync($"{(await new StreamReader(context.Request.Body).ReadToEndAsync()).Length}"));
         }, builder => builder.WebHost.UseSockets(sockets => sockets.MaxReadBufferSize = chosen)
             .ConfigureKestrel(kestrel => kestrel.Limits.MaxRequestHeadersTotalSize = 256 << 10));
 
         Assert.Equal(expected, web.App.Services.GetRequiredService<IOptions<SocketTransportOptions>>().Value.MaxReadBufferSize);
         Assert.Equal("3000000", await web.TextAsync($"PUT / {new string('b', 3_000_000)}", ("Long", new string('h', 200_000))));
+    }
+
+    [Theory]
+    [InlineData(128, 768 << 10, ushort.MaxValue)]
+    [InlineData(2048, 768 << 10, 512 << 10)]
+    [InlineData(256, 900 << 10, 900 << 10)]
+    [InlineData(2049, 768 << 10, 768 << 10)]
+    public async Task The_window_of_an_HTTP_2_request_follows_a_small_container(long mebibytes, int chosen, int expected)
+    {
+        await using var web = await MappedApplication.StartAsync(null, app => MappedConnections.LimitReadAhead(app.Services, mebibytes << 20),
+            builder => builder.WebHost.ConfigureKestrel(kestrel => kestrel.Limits.Http2.InitialStreamWindowSize = chosen));
+        Assert.Equal(expected, web.App.Services.GetRequiredService<IOptions<KestrelServerOptions>>().Value.Limits.Http2.InitialStreamWindowSize);
     }
 
     [Fact]
