@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections.Features;
+using Microsoft.AspNetCore.Hosting.Server;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.Options;
@@ -28,10 +29,8 @@ internal sealed class MappedConnections(Action<Socket, int, Action> onFirstUse)
         var sockets = application.GetRequiredService<IOptions<SocketTransportOptions>>().Value;
         if (sockets.MaxReadBufferSize == new SocketTransportOptions().MaxReadBufferSize)
             sockets.MaxReadBufferSize = ReadAheadBytes;
-        // HTTP/2 has a further buffer for each request. It grows with the container, because a small one slows distant clients down.
-        var http2 = application.GetRequiredService<IOptions<KestrelServerOptions>>().Value.Limits.Http2;
-        if (http2.InitialStreamWindowSize == new Http2Limits().InitialStreamWindowSize)
-            http2.InitialStreamWindowSize = (int)Math.Max(bytes / 4096, ushort.MaxValue);
+        // Reading Kestrel's options runs the application's callbacks, which may load certificates. So it must not happen earlier.
+        application.GetRequiredService<IHostApplicationLifetime>().ApplicationStarted.Register(() => LimitHttp2(application, bytes));
     }
 
     public Task RunAsync(HttpContext context, RequestDelegate next)
@@ -44,5 +43,15 @@ internal sealed class MappedConnections(Action<Socket, int, Action> onFirstUse)
         }
 
         return next(context);
+    }
+
+    /// <summary>HTTP/2 has a further buffer for each request. It grows with the container, because a small one slows distant clients down.</summary>
+    private static void LimitHttp2(IServiceProvider application, long containerBytes)
+    {
+        if (application.GetService<IServer>()?.GetType().Assembly != typeof(KestrelServerOptions).Assembly)
+            return;
+        var http2 = application.GetRequiredService<IOptions<KestrelServerOptions>>().Value.Limits.Http2;
+        if (http2.InitialStreamWindowSize == new Http2Limits().InitialStreamWindowSize)
+            http2.InitialStreamWindowSize = (int)Math.Max(containerBytes / 4096, ushort.MaxValue);
     }
 }
