@@ -59,7 +59,9 @@ internal static class IndexBrowser
         IReadOnlyList<string?> values,
         ScanOptions options,
         CancellationToken cancellationToken) =>
-        new DirectIndexReader(new RecordStore(client, prefix, sharesCache: false), new IndexQuery(index, IndexRange.Of([.. values]), null))
+        new DirectIndexReader(
+            new RecordStore(client, prefix, sharesCache: false),
+            new IndexQuery(index, values.Count == 0 ? IndexRange.All : IndexRange.Of([.. values]), null))
         {
             ReadsOnce = true,
         }.GetPageAsync(options, cancellationToken);

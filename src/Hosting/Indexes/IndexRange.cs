@@ -31,7 +31,10 @@ public readonly record struct IndexRange
     internal bool HasBound => Lower is not null || Upper is not null || Start is not null;
 
     /// <summary>Returns the range of the records whose first properties have these values.</summary>
-    public static IndexRange Of(params object?[]? values) => new() { Values = values is null ? [null] : [.. values] };
+    /// <exception cref="ArgumentException">There are no values. Such a range would have all records.</exception>
+    public static IndexRange Of(params object?[]? values) => values is []
+        ? throw new ArgumentException("A range needs a value. Use AnyOf for a list of choices, or All for the whole index.", nameof(values))
+        : new() { Values = values is null ? [null] : [.. values] };
 
     /// <summary>Returns the range of the records whose first property has one of these values.</summary>
     /// <inheritdoc cref="AndAnyOf"/>

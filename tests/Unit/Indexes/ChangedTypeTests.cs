@@ -395,7 +395,7 @@ public class ChangedTypeTests
     private static RecordSet<T> Open<T>(Tenant tenant, JsonSerializerOptions? options = null) => tenant.Records("p/", TypeOf<T>(options));
 
     private static async Task<string> KeysAsync<T>(RecordSet<T> set, params object?[] values) =>
-        string.Join(' ', await set.ScanAsync("n", IndexRange.Of(values)).Select(record => record.Key).ToListAsync());
+        string.Join(' ', await set.ScanAsync("n", values is [] ? IndexRange.All : IndexRange.Of(values)).Select(record => record.Key).ToListAsync());
 
     private static async Task DefineAsReleasedAsync(
         Tenant tenant, string name, FieldKind kind, string ignoreCase = "true", string unique = "false") =>

@@ -29,6 +29,7 @@ public class ListScreenTests
         await AssertListsAsync(t, "age", IndexRange.All.After(3).Before(1), "");
         var foreign = new ScanOptions { Continuation = (await t.People.GetPageAsync("age", IndexRange.All, new() { Limit = 1 })).Continuation };
         await Assert.ThrowsAsync<ArgumentException>(async () => await t.People.GetPageAsync("age", IndexRange.AnyOf(3, 4), foreign));
+        Assert.Throws<ArgumentException>(() => IndexRange.Of(Array.Empty<string>()));
         Assert.Throws<ArgumentException>(() => IndexRange.AnyOf(1, 2).AndAnyOf(Enumerable.Range(0, 501)));
         Assert.Throws<InvalidOperationException>(() => IndexRange.All.From(1).And(2));
     }
