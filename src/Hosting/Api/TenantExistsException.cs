@@ -29,6 +29,11 @@ public sealed class UnknownTenantException : UnavailableException
     {
     }
 
+    /// <summary>True if a scope of services has no tenant. That is a defect of the application, which no waiting mends.</summary>
+    internal bool IsOfScope { get; private init; }
+
+    internal static UnknownTenantException OfScope(string reason) => new($"This scope has no tenant: {reason}.", isWhole: true) { IsOfScope = true };
+
     /// <summary>Creates the exception with a reason from the router.</summary>
     internal static UnknownTenantException Because(string reason) => new($"{char.ToUpperInvariant(reason[0])}{reason[1..]}.", isWhole: true);
 }

@@ -57,7 +57,7 @@ internal static class Obstacles
     /// <summary>
     /// Returns the exception, or an inner one, by which the store has refused a sound request without effect. Null if there is none.
     /// </summary>
-    public static Exception? FindRefusal(Exception? error) =>
-        error is null || Of(error) is Obstacle.Unavailable or Obstacle.NoTenant or Obstacle.Denied or Obstacle.Throttled or Obstacle.Full
+    public static Exception? FindRefusal(Exception? error) => error is UnknownTenantException { IsOfScope: true } ? null
+        : error is null || Of(error) is Obstacle.Unavailable or Obstacle.NoTenant or Obstacle.Denied or Obstacle.Throttled or Obstacle.Full
             ? error : FindRefusal(error.InnerException);
 }

@@ -39,10 +39,10 @@ internal sealed class TenantScope
         // The name can come from a stranger, so the messages do not quote it.
         return resolver.FindName(scope) switch
         {
-            null or "" => throw UnknownTenantException.Because("the resolver has named no tenant"),
-            TenantRecord.Default => throw UnknownTenantException.Because("the resolver has named the default tenant, which is no customer's"),
+            null or "" => throw UnknownTenantException.OfScope("the resolver has named none"),
+            TenantRecord.Default => throw UnknownTenantException.OfScope("the resolver has named the default tenant, which is no customer's"),
             var name when TenantDirectory.IsName(name) => new() { Name = name, Tenant = Open(scope, name) },
-            _ => throw UnknownTenantException.Because("the resolver's name of the tenant is not 1 to 64 characters of A-Z a-z 0-9 _ . -"),
+            _ => throw UnknownTenantException.OfScope("the resolver's name of the tenant is not 1 to 64 characters of A-Z a-z 0-9 _ . -"),
         };
     }
 

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
@@ -70,6 +71,18 @@ public sealed class TenantResolverTests : IAsyncLifetime
             Assert.Throws<UnknownTenantException>(() => Resolve(name));
         await Assert.ThrowsAsync<UnknownTenantException>(async () => await Resolve("Default").Tenant.PutAsync("key", ""));
         Assert.Null(await _cluster.Api().Tenant.GetAsync("key"));
+    }
+
+    [Fact]
+    public async Task A_handler_whose_scope_has_no_tenant_uses_up_its_attempts()
+    {
+        var queue = _cluster.Tenant.Queue("jobs", new QueueOptions { MaxAttempts = 2 });
+        await queue.EnqueueAsync("nightly");
+        using var stop = new CancellationTokenSource();
+        var workers = queue.ProcessAsync((_, _) => Task.FromResult(Resolve(null)), cancellationToken: stop.Token);
+        await Wait.UntilAsync(async () => await queue.DeadLetters.CountAsync() == 1);
+        await stop.CancelAsync();
+        await workers;
     }
 
     [ApiFact]
