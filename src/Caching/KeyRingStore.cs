@@ -1,6 +1,9 @@
 using System.Security.Cryptography;
 using System.Text;
+using System.Xml;
 using System.Xml.Linq;
+using RaftKv.Engine;
+using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Requests;
 
@@ -35,7 +38,7 @@ internal sealed class KeyRingStore(Tenant tenant, Catalogue catalogue)
     {
         var reading = ReadCopiesAsync(default);
         await ((Task)reading).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        var copies = reading.Exception?.InnerException is UnavailableException ? [] : await reading.ConfigureAwait(false);
+        var copies = reading.Exception?.InnerException is UnavailableException ? [] : (await reading.ConfigureAwait(false)).Copies;
         var texts = (await MergeAsync(copies, default).ConfigureAwait(false)).Values.Select(r => r.Record).Where(IsElement).ToList();
         // An unavailable tenant is not an empty ring.
         if (texts.Count == 0)
@@ -56,13 +59,14 @@ internal sealed class KeyRingStore(Tenant tenant, Catalogue catalogue)
     public Task DeleteAsync(string text) =>
         catalogue.TryWriteAsync(new CatalogueUpdate().Put(KeyOf(IdOf(text)), Deleting + (RevokedIdOf(text) is null ? "" : text)), default);
 
-    /// <summary>Gives each element one record and one copy, and completes deletions.</summary>
-    public Task RepairAsync(CancellationToken cancellationToken) => new KeyRingStore(tenant.Pin(), catalogue).RepairPinnedAsync(cancellationToken);
+    /// <summary>Gives each element one record and one copy, and completes deletions. Returns the first foreign key with the prefix.</summary>
+    public Task<string?> RepairAsync(CancellationToken cancellationToken) =>
+        new KeyRingStore(tenant.Pin(), catalogue).RepairPinnedAsync(cancellationToken);
 
-    private async Task RepairPinnedAsync(CancellationToken cancellationToken)
+    private async Task<string?> RepairPinnedAsync(CancellationToken cancellationToken)
     {
         // The copies are read first. So if a deletion has removed one, its record shows the deletion.
-        var copies = await ReadCopiesAsync(cancellationToken).ConfigureAwait(false);
+        var (copies, foreign) = await ReadCopiesAsync(cancellationToken).ConfigureAwait(false);
         var records = await MergeAsync(copies, cancellationToken).ConfigureAwait(false);
         // The tenant never has a key without its revocation: revocations are written first, and deleted last.
         foreach (var (id, record) in records.OrderBy(r => IsKeyId(r.Key) == IsElement(r.Value.Record)))
@@ -80,7 +84,28 @@ internal sealed class KeyRingStore(Tenant tenant, Catalogue catalogue)
             else if (own[0].Entry.Text != text)
                 await SetCopyAsync(own[0].Name, own[0].Entry.Revision, text, cancellationToken).ConfigureAwait(false);
         }
+
+        return foreign;
     }
+
+    /// <summary>Applications use the prefix too, and may store XML there. Only 0.3 has named copies otherwise than by their ids.</summary>
+    private static bool IsCopy(KeyEntry stored)
+    {
+        try
+        {
+            return FindApplicationKeyCommand.IsOfKeyRing(stored.Key.Span, stored.Entry.Value.Span)
+                && (stored.Name == CopyPrefix + IdOf(stored.Entry.Text) || IsKeyOrRevocation(XElement.Parse(stored.Entry.Text)));
+        }
+        catch (XmlException)
+        {
+            return false;
+        }
+    }
+
+    private static bool IsKeyOrRevocation(XElement element) => element.Name == "key"
+        ? KeyIdOf(element) is not null && element.Element("descriptor") is not null
+        : element.Name == "revocation" && element.Element("revocationDate") is not null && element.Element("key") is { } key
+            && (KeyIdOf(key) is not null || key.Attribute("id")?.Value == "*");
 
     private static bool IsKeyId(string id) => id.StartsWith(KeyRingRecords.KeyIdPrefix, StringComparison.Ordinal);
 
@@ -105,12 +130,18 @@ internal sealed class KeyRingStore(Tenant tenant, Catalogue catalogue)
     private async Task SetCopyAsync(string key, ulong revision, string text, CancellationToken cancellationToken) =>
         await tenant.CompareAndSetAsync(key, revision, text, cancellationToken: cancellationToken).ConfigureAwait(false);
 
-    private async Task<List<(string Id, KeyEntry Stored)>> ReadCopiesAsync(CancellationToken cancellationToken)
+    private async Task<(List<(string Id, KeyEntry Stored)> Copies, string? Foreign)> ReadCopiesAsync(CancellationToken cancellationToken)
     {
-        var copies = new List<(string, KeyEntry)>();
+        var (copies, foreign) = (new List<(string, KeyEntry)>(), default(string));
         await foreach (var copy in tenant.ScanAsync(CopyPrefix, cancellationToken: cancellationToken).ConfigureAwait(false))
-            copies.Add((IdOf(copy.Entry.Text), copy));
-        return copies;
+        {
+            if (IsCopy(copy))
+                copies.Add((IdOf(copy.Entry.Text), copy));
+            else
+                foreign ??= PrintableText.OfKey(copy.Key.Span);
+        }
+
+        return (copies, foreign);
     }
 
     /// <summary>Adds the elements that only the tenant has to the catalogue. Returns all records by their ids.</summary>

@@ -40,7 +40,7 @@ internal sealed partial class WatchedKeyRing(
 
     // Null marks a deleted key. Data Protection's own ring can still have it, without its revocation.
     private volatile Dictionary<Guid, IKey?> _stored = [];
-    private bool _isWatching;
+    private bool _isWatching, _hasNamedForeignKey;
 
     // Timestamp up to which a caller with an unknown key needs no read of its own.
     private long _readUntil;
@@ -97,7 +97,13 @@ internal sealed partial class WatchedKeyRing(
             // A tenant that an operator has emptied for a restore stays empty. At these levels a restore refuses a tenant with any key.
             var mustStayEmpty = tenant.Client.Executor.FeatureLevel is 2 or 3;
             if (!mustStayEmpty || await tenant.ScanAsync("", cancellationToken: stop).AnyAsync(stop).ConfigureAwait(false))
-                await store.RepairAsync(stop).ConfigureAwait(false);
+            {
+                if (await store.RepairAsync(stop).ConfigureAwait(false) is { } foreign && !_hasNamedForeignKey)
+                {
+                    _hasNamedForeignKey = true;
+                    LogForeignKey(logger, foreign);
+                }
+            }
         }
         finally
         {
@@ -157,6 +163,9 @@ internal sealed partial class WatchedKeyRing(
 
     [LoggerMessage(370, LogLevel.Warning, "new keys and revocations of Data Protection may be missing on this instance and in backups: {reason}")]
     private static partial void LogNotWatched(ILogger logger, string reason);
+
+    [LoggerMessage(371, LogLevel.Warning, "the key ring skips keys such as {key}, which have its prefix but do not come from Data Protection")]
+    private static partial void LogForeignKey(ILogger logger, string key);
 
     private sealed class Ring(WatchedKeyRing owner, IKeyRing cached) : IKeyRing
     {

@@ -128,7 +128,11 @@ internal sealed class PartitionExport(LineWriter lines, int database, byte[] pre
 
     /// <summary>The keys of Data Protection can forge logins, so only a prefix that names them exports them.</summary>
     private bool IsWanted(in TransferredRecords record) => record.Key.StartsWith(prefix) && !ImportPart.IsMark(record.Key, record.Value)
-        && (!FindApplicationKeyCommand.IsOfKeyRing(record.Key, record.Value) || prefix.AsSpan().StartsWith(FindApplicationKeyCommand.KeyRingPrefix));
+        && (!IsOfKeyRing(record.Key, record.Value) || prefix.AsSpan().StartsWith(FindApplicationKeyCommand.KeyRingPrefix));
+
+    /// <summary>Applications can store other XML under the prefix.</summary>
+    private static bool IsOfKeyRing(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
+        key.StartsWith(FindApplicationKeyCommand.KeyRingPrefix) && (value.StartsWith("<key"u8) || value.StartsWith("<revocation"u8));
 
     private ExportedKey KeyOf(in TransferredRecords record) =>
         new(lines, database, record.Key.ToArray(), record.Header.Kind, record.Header.IsExpiring ? record.Header.ExpireAt + lead : null);

@@ -51,6 +51,21 @@ public sealed class DataProtectionKeysTests : IAsyncLifetime
         Assert.Equal(["a", "b", "r"], Read(keys));
     }
 
+    [Fact]
+    public async Task Foreign_keys_with_the_prefix_are_skipped_and_named_and_stay()
+    {
+        var keys = Open();
+        keys.StoreElement(new XElement("key", "a"), "a");
+        keys.StoreElement(new XElement("custom", "b"), "b");
+        string[] values = ["yes", "<3", "<consent>c</consent>", "<consent>c</consent>", "<revocation>d</revocation>", "<key>e</key>"];
+        foreach (var (place, value) in values.Index())
+            await _cluster.Tenant.PutAsync($"{KeyRingStore.CopyPrefix}x{place}", value);
+        for (var repairs = 0; repairs < 2; repairs++)
+            Assert.Equal("data-protection:x0", await keys.Store.RepairAsync(default));
+        Assert.Equal(["a", "b"], Read(Open()));
+        Assert.Equal(8, await _cluster.Tenant.CountAsync(KeyRange.Prefix(KeyRingStore.CopyPrefix)));
+    }
+
     [ApiFact]
     public void The_key_manager_deletes_keys()
     {

@@ -150,7 +150,7 @@ public sealed class ExportTests : IDisposable
         string[] lines =
         [
             """{"kind":"string","key":"data-protection:key-1","value":"<key/>"}""",
-            """{"kind":"string","key":"data-protection:officer","value":"Ann"}""",
+            """{"kind":"string","key":"data-protection:officer","value":"<name>Ann</name>"}""",
             """{"kind":"string","key":"half","value":"[\"\\ud83d\"]"}""",
             """{"kind":"string","key":"whole","value":["\uD83D\uDE00",1]}""",
         ];
