@@ -1,6 +1,7 @@
 using Microsoft.AspNetCore.Identity;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Indexes;
+using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Identity;
 
@@ -9,6 +10,9 @@ namespace RaftKv.Identity;
 internal abstract class IdentityRecords<T>(Tenant tenant, IdentityErrorDescriber errors) : IDisposable
     where T : class
 {
+    /// <summary>The limit of Identity's own schema for databases. Its validators check no length.</summary>
+    private const int MaxTextLength = 256;
+
     protected RecordSet<T> Records { get; } = tenant.Records<T>();
 
     protected IdentityErrorDescriber Errors => errors;
@@ -51,6 +55,12 @@ internal abstract class IdentityRecords<T>(Tenant tenant, IdentityErrorDescriber
 
     protected abstract IdentityError DescribeDuplicateName(T item);
 
+    /// <summary>Returns the texts whose length is limited, with the names of their properties.</summary>
+    protected abstract (string Name, string? Text)[] TextsOf(T item);
+
+    /// <summary>True if a full tenant must admit an update. The call can change <paramref name="stored"/>.</summary>
+    protected virtual bool MayExceedQuota(T item, T stored) => false;
+
     /// <summary>Runs in the transaction, before the write. Returns the reason to refuse it, or null.</summary>
     protected abstract ValueTask<IdentityError?> PrepareAsync(TransactionRecords<T> records, T item, T? stored);
 
@@ -62,7 +72,7 @@ internal abstract class IdentityRecords<T>(Tenant tenant, IdentityErrorDescriber
         SetStamp(item, Guid.NewGuid().ToString());
         try
         {
-            return result = await tenant.TransactAsync(tx => TryPutAsync(Records.In(tx)), cancellationToken: cancellationToken);
+            return result = await tenant.TransactAsync(TryPutAsync, cancellationToken: cancellationToken);
         }
         finally
         {
@@ -71,15 +81,21 @@ internal abstract class IdentityRecords<T>(Tenant tenant, IdentityErrorDescriber
                 SetStamp(item, expected);
         }
 
-        async Task<IdentityResult> TryPutAsync(TransactionRecords<T> records)
+        async Task<IdentityResult> TryPutAsync(TenantTransaction transaction)
         {
+            var records = Records.In(transaction);
             var stored = (await records.GetAsync(id))?.Value;
             if (isNew && stored is not null)
                 return IdentityResult.Failed(new IdentityError { Code = "DuplicateId", Description = $"The id '{id}' is already taken." });
             if (!isNew && (stored is null || GetStamp(stored) != expected))
                 return IdentityResult.Failed(errors.ConcurrencyFailure());
+            // A stored text can be longer, and must not keep its user from a lockout.
+            var changed = TextsOf(item).Except(stored is null ? [] : TextsOf(stored));
+            if (changed.FirstOrDefault(static each => each.Text?.Length > MaxTextLength).Name is { } name)
+                return IdentityResult.Failed([new() { Code = $"Invalid{name}", Description = $"{name} has over {MaxTextLength} characters." }]);
             if (await PrepareAsync(records, item, stored) is { } error)
                 return IdentityResult.Failed(error);
+            transaction.IsBeyondQuota = stored is not null && MayExceedQuota(item, stored);
             try
             {
                 await records.PutAsync(id, item);

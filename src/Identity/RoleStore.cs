@@ -53,6 +53,8 @@ internal sealed class RoleStore<TRole>(Tenant tenant, IdentityErrorDescriber err
 
     protected override IdentityError DescribeDuplicateName(TRole item) => Errors.DuplicateRoleName(item.Name!);
 
+    protected override (string Name, string? Text)[] TextsOf(TRole item) => [("RoleName", item.Name)];
+
     protected override ValueTask<IdentityError?> PrepareAsync(TransactionRecords<TRole> records, TRole item, TRole? stored)
     {
         item.MembershipKey = stored?.MembershipKey ?? Guid.NewGuid().ToString("N");

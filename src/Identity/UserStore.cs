@@ -14,6 +14,8 @@ internal sealed partial class UserStore<TUser, TRole>(Tenant tenant, IdentityErr
     where TUser : RaftKvUser
     where TRole : RaftKvRole
 {
+    private const int MaxCodesBeyondQuota = 32;
+
     private readonly RoleStore<TRole> _roles = new(tenant, errors);
 
     public static void Declare(RecordSetBuilder<TUser> set) => set
@@ -74,6 +76,20 @@ internal sealed partial class UserStore<TUser, TRole>(Tenant tenant, IdentityErr
     protected override void SetStamp(TUser item, string? stamp) => item.ConcurrencyStamp = stamp;
 
     protected override IdentityError DescribeDuplicateName(TUser item) => Errors.DuplicateUserName(item.UserName!);
+
+    protected override (string Name, string? Text)[] TextsOf(TUser item) =>
+        [("UserName", item.UserName), ("Email", item.Email), ("PhoneNumber", item.PhoneNumber)];
+
+    /// <summary>True if the record grows only by the short properties that protect its account, or by a change of its type.</summary>
+    protected override bool MayExceedQuota(TUser item, TUser stored)
+    {
+        (stored.AccessFailedCount, stored.LockoutEnabled, stored.LockoutEnd) = (item.AccessFailedCount, item.LockoutEnabled, item.LockoutEnd);
+        (stored.ConcurrencyStamp, stored.SecurityStamp, stored.PasswordHash) = (item.ConcurrencyStamp, item.SecurityStamp, item.PasswordHash);
+        (stored.TwoFactorEnabled, stored.AuthenticatorKey) = (item.TwoFactorEnabled, item.AuthenticatorKey);
+        if (item.RecoveryCodes.Count <= MaxCodesBeyondQuota)
+            stored.RecoveryCodes = item.RecoveryCodes;
+        return Records.LengthOf(item) <= Records.LengthOf(stored);
+    }
 
     /// <summary>Repeats the manager's checks in the transaction, because another request can pass them at the same time.</summary>
     /// <remarks>Unique indexes do not fit: an option decides about addresses, and a login is unique only with its provider.</remarks>

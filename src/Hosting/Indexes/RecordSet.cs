@@ -157,6 +157,9 @@ public sealed partial class RecordSet<T>
         return _store.Pin().DropSubscriptionAsync(name, cancellationToken);
     }
 
+    /// <summary>Returns the bytes of a record's JSON.</summary>
+    internal int LengthOf(T value) => _type.Serialize(value).Length;
+
     private ValueTask<bool> WriteAsync(
         byte[] key, ReadOnlyMemory<byte>? value, WriteOptions options, RequestOptions request, CancellationToken cancellationToken) =>
         new(_store.Client.TransactAsync(transaction => _store.WriteAsync(transaction, key, value, options).AsTask(), request, cancellationToken));

@@ -154,7 +154,10 @@ public sealed class TenantBatch : IDisposable
 
     /// <summary>Writes a value. If its <see cref="WriteOptions.Condition"/> fails, the whole batch fails with an exception.</summary>
     /// <exception cref="ArgumentException">The key or the value is too long, or an option is not allowed.</exception>
-    public TenantBatch Put(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, WriteOptions options = default)
+    public TenantBatch Put(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, WriteOptions options = default) => Put(key, value, options, null);
+
+    /// <summary>With a client, adds the put that its cluster admits beyond the quota.</summary>
+    internal TenantBatch Put(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, WriteOptions options, TenantClient? beyondQuota)
     {
         TenantChecks.Key(_limits, key.Length);
         TenantChecks.Value(_limits, value.Length);
@@ -165,6 +168,7 @@ public sealed class TenantBatch : IDisposable
         AddKeyHash(key);
         _command.Clear();
         PutCommand.Encode(_command, key.Span, value.Span, condition, expiry: expiry);
+        beyondQuota?.WaiveQuota(_command.WritableSpan, CommandKind.PutBeyondQuota);
         AddCommand();
         return this;
     }

@@ -138,6 +138,9 @@ public sealed partial class TenantTransaction
     /// <summary>Ends the attempt after its delegate. Returns false if one of its reads is still under way.</summary>
     internal bool TryEnd() => Interlocked.Exchange(ref _state, Ended) != InUse;
 
+    /// <summary>True if no quota of keys or bytes refuses the puts of this attempt. A tenant's access token does not get that right.</summary>
+    internal bool IsBeyondQuota { get; set; }
+
     /// <summary>Returns the first key that has changed since it was read; null if there is none.</summary>
     internal ReadOnlyMemory<byte>? FindChange(TransactionSnapshot snapshot)
     {

@@ -223,7 +223,7 @@ internal static class TransactionRunner
         foreach (var (key, write) in transaction.Writes)
         {
             if (write.Value is { } value)
-                batch.Put(key, value, write.Options);
+                batch.Put(key, value, write.Options, transaction.IsBeyondQuota ? client : null);
             else
                 batch.Delete(key);
         }
