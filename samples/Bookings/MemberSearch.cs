@@ -62,7 +62,8 @@ internal sealed class MemberSearch(string file)
     {
         using var db = Open();
         using var transaction = db.BeginTransaction();
-        // A lower version comes from an instance that stood still while another one took over.
+        // A lower version comes from an instance that stood still while another one took over. Versions have an order only within one
+        // subscription of one set, so another subscription needs its own tables.
         const string Fence = "INSERT INTO customer VALUES ($1, $2) ON CONFLICT DO UPDATE SET version = $2 WHERE version <= $2";
         if (Run(db, Fence, batch.Tenant, batch.Version) == 0)
             return;

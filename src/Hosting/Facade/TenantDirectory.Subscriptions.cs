@@ -1,5 +1,7 @@
+using System.Diagnostics;
 using System.Text.Json.Serialization.Metadata;
 using RaftKv.Hosting.Indexes;
+using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Tenants;
 
@@ -45,6 +47,9 @@ public sealed partial class TenantDirectory
 
         async Task RunAsync(RecordKeys keys)
         {
+            // The subscriber outlasts its caller's span.
+            Activity.Current = null;
+            RequestMetrics.SuppressSpans();
             using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, Context.Stopping);
             using var subscriber = new Subscriber(name, keys, options ?? new(), Context, tenant => Open(tenant).Client, HandleAsync)
             {
@@ -62,6 +67,8 @@ public sealed partial class TenantDirectory
             var batch = new RecordBatch<T>
             {
                 Tenant = tenant.Name,
+                Prefix = prefix,
+                Subscription = name,
                 Records = [.. raw.Records.Select(records.Read)],
                 DeletedKeys = raw.DeletedKeys,
                 Version = raw.Version,

@@ -10,7 +10,7 @@ internal static class StoredSubscriptions
 {
     public const int MaxSubscriptions = 16;
 
-    private const int MaxSampledMarks = 1_000;
+    private const int MaxSampledMarks = 1_000, MaxListedRefusals = 20;
 
     /// <summary>The counter begins with all its digits, so that counting needs no room.</summary>
     private const long FirstUnmarked = 1_000_000_000;
@@ -106,20 +106,29 @@ internal static class StoredSubscriptions
         CancellationToken cancellationToken)
     {
         var keys = records.SubscriptionOf(name);
-        var marks = await KeyScans.ReadPageAsync(
-            client.Scan(keys.Marks, new() { Limit = MaxSampledMarks + 1 }, cancellationToken), MaxSampledMarks, 1 << 20).ConfigureAwait(false);
+        var (marks, backlog) = await SampleAsync(keys.Marks, MaxSampledMarks).ConfigureAwait(false);
+        var (refusals, refused) = backlog == 0 ? ([], 0) : await SampleAsync(keys.Refusals, MaxListedRefusals).ConfigureAwait(false);
         var state = SubscriptionState.Read(keys.State, await read(keys.State).ConfigureAwait(false));
         var (anchor, now) = (await read(keys.Anchor).ConfigureAwait(false), client.WallNow);
-        var dates = marks.Items.Select(mark => Math.Min(SubscriptionKeys.DateOf(mark.Entry), state?.BehindSince ?? now));
+        var dates = marks.Concat(refusals).Select(static mark => SubscriptionKeys.DateOf(mark.Entry));
         return new()
         {
             Prefix = records.Prefix,
             Name = name,
-            Backlog = marks.Continuation is null ? marks.Items.Count
-                : await client.CountAsync(keys.Marks, false, default, cancellationToken).ConfigureAwait(false),
+            Backlog = backlog,
+            Refused = refused,
+            RefusedKeys = [.. refusals.Select(mark => records.NameOf(keys.OwnerOf(mark.Entry)))],
             Lag = TimeSpan.FromMilliseconds(now - dates.Append(now).Min()),
             IsResending = state is not { ResendVersion: null } || state.Anchor != anchor?.Revision || state.Unmarked != stored.Unmarked,
         };
+
+        async Task<(IReadOnlyList<KeyEntry> First, long Count)> SampleAsync(KeyRange range, int limit)
+        {
+            var page = await KeyScans.ReadPageAsync(client.Scan(range, new() { Limit = limit + 1 }, cancellationToken), limit, 1 << 20)
+                .ConfigureAwait(false);
+            return (page.Items, page.Continuation is null ? page.Items.Count
+                : await client.CountAsync(range, false, default, cancellationToken).ConfigureAwait(false));
+        }
     }
 
     /// <exception cref="ArgumentException">The name is not allowed.</exception>

@@ -12,7 +12,13 @@ public sealed class SubscriptionDescription
     /// <summary>Number of changed records that the receiver has not confirmed.</summary>
     public long Backlog { get; init; }
 
-    /// <summary>Longest wait among the first 1,000 such records; zero without a backlog.</summary>
+    /// <summary>Number of those records that have failed in a batch of their own. They are sent again until the receiver accepts them.</summary>
+    public long Refused { get; init; }
+
+    /// <summary>Keys of the first 20 refused records, without the prefix.</summary>
+    public IReadOnlyList<string> RefusedKeys { get; init; } = [];
+
+    /// <summary>Longest wait among the first 1,000 records of the backlog; zero without a backlog.</summary>
     public TimeSpan Lag { get; init; }
 
     /// <summary>True until the receiver has confirmed the present state of a new subscription, or of a resend.</summary>

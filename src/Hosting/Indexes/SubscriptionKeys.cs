@@ -20,7 +20,13 @@ internal sealed class SubscriptionKeys(RecordKeys records, string name)
     /// <summary>The key of the <see cref="SubscriptionState"/>.</summary>
     public byte[] State => [.. _head, (byte)'s'];
 
+    /// <summary>The <see cref="Changes"/>, and then the <see cref="Refusals"/>. Version 0.6 delivers both as changes.</summary>
     public KeyRange Marks => KeyRange.Prefix((byte[])[.. _head, (byte)'m']);
+
+    public KeyRange Changes => KeyRange.Between(Marks.From, Refusals.From);
+
+    /// <summary>The marks of the records that have failed alone.</summary>
+    public KeyRange Refusals => KeyRange.Between((byte[])[.. _head, .. "m|"u8], Marks.End);
 
     public string Lock => $"~subscription/{name}/{records.Prefix}";
 
@@ -35,6 +41,14 @@ internal sealed class SubscriptionKeys(RecordKeys records, string name)
     public byte[] MarkOf(byte[] recordKey) => recordKey.Length <= MaxPlainKeyBytes
         ? [.. _head, .. "m{"u8, .. recordKey, (byte)'}']
         : [.. _head, .. "m#"u8, .. SHA256.HashData(recordKey)];
+
+    /// <summary>Returns the key of a record's refusal. It is as long as that of the mark, so a full tenant admits the exchange.</summary>
+    public byte[] RefusalOf(byte[] recordKey)
+    {
+        var key = MarkOf(recordKey);
+        key[_head.Length + 1] = recordKey.Length <= MaxPlainKeyBytes ? (byte)'|' : (byte)'~';
+        return key;
+    }
 
     public byte[] MarkValue(byte[] recordKey, long date, int length)
     {

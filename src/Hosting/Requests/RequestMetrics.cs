@@ -80,6 +80,9 @@ internal sealed class RequestMetrics(Meter meter)
     /// <summary>Gives the calls of the calling async method no spans, because the library repeats them while the application is idle.</summary>
     public static void SuppressSpans() => IsUntraced.Value = true;
 
+    /// <summary>Undoes <see cref="SuppressSpans"/> for the calling async method, which runs the application's code.</summary>
+    public static void ResumeSpans() => IsUntraced.Value = false;
+
     /// <summary>Starts the span of an embedded call, below the caller's current one; null if it is not sampled.</summary>
     public Activity? StartCall(CommandKind operation, long startedAt) =>
         IsTracing && !AreSpansSuppressed && (RequestsPerTrace == 1 || Activity.Current is not null)

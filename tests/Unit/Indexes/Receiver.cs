@@ -25,10 +25,25 @@ internal sealed class Receiver : IAsyncDisposable
 
     public int Ignored { get; private set; }
 
+    /// <summary>Number of copies that the last batches of resends have deleted.</summary>
+    public int Dropped { get; private set; }
+
     /// <summary>Keys for which an older value has followed a newer one, without a resend between them.</summary>
     public List<string> OutOfOrder { get; } = [];
 
     public int Resends => Stored.Count(batch => batch is { DropBelowVersion: not null, Tenant: IndexedTenant.Name });
+
+    /// <summary>Returns a receiver that has got the present state.</summary>
+    public static async Task<Receiver> SubscribeAsync(IndexedTenant t, SubscriptionOptions? options = null)
+    {
+        var receiver = new Receiver();
+        receiver.Subscribe(t.Node.Tenants, options);
+        await receiver.AssertEqualAsync(t.Tenant);
+        return receiver;
+    }
+
+    public static Task RefuseNegativeAge(RecordBatch<Person> batch) =>
+        batch.Records.Any(record => record.Value.Age < 0) ? throw new FormatException() : Task.CompletedTask;
 
     public void Subscribe(TenantDirectory tenants, SubscriptionOptions? options = null) => _subscribers.Add(
         tenants.SubscribeAsync(Name, "p/", PersonJson.Default.Person, (batch, _) => StoreAsync(batch), options, _stop.Token));
@@ -38,6 +53,11 @@ internal sealed class Receiver : IAsyncDisposable
         await Before(batch);
         if (IsAway)
             throw new IOException("the receiver is away");
+        Store(batch);
+    }
+
+    public void Store(RecordBatch<Person> batch)
+    {
         if (batch.Version < _versions.GetValueOrDefault(batch.Tenant))
         {
             Ignored++;
@@ -56,7 +76,7 @@ internal sealed class Receiver : IAsyncDisposable
         foreach (var key in batch.DeletedKeys)
             _copy.Remove((batch.Tenant, key));
         foreach (var (key, _) in _copy.Where(pair => pair.Key.Tenant == batch.Tenant && pair.Value.Version < batch.DropBelowVersion))
-            _copy.Remove(key);
+            Dropped += _copy.Remove(key) ? 1 : 0;
     }
 
     public Person? Find(string key, string tenant = IndexedTenant.Name) => _copy.GetValueOrDefault((tenant, key)).Record?.Value;

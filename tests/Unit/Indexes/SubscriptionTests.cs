@@ -127,7 +127,7 @@ public class SubscriptionTests
     public async Task A_write_during_the_handler_is_delivered_afterwards()
     {
         await using var t = await IndexedTenant.StartAsync();
-        await using var receiver = await SubscribeAsync(t);
+        await using var receiver = await Receiver.SubscribeAsync(t);
         receiver.Before = async batch => _ = batch.Records is [{ Value.Age: 1 }] && await t.People.PutAsync("a", new Person("a", 2));
         await t.People.PutAsync("a", new Person("a", 1));
         await receiver.AssertEqualAsync(t.Tenant);
@@ -138,7 +138,7 @@ public class SubscriptionTests
     public async Task A_late_batch_has_a_lower_version_and_does_not_count_as_delivered()
     {
         await using var t = await IndexedTenant.StartAsync();
-        await using var receiver = await SubscribeAsync(t);
+        await using var receiver = await Receiver.SubscribeAsync(t);
         var (hasBegun, mayEnd) = (new TaskCompletionSource(), new TaskCompletionSource());
         receiver.Before = _ => hasBegun.TrySetResult() ? mayEnd.Task : Task.CompletedTask;
         await t.Tenant.TransactAsync(async tx => await t.People.In(tx).PutAsync("a", new("a")) && await t.People.In(tx).PutAsync("b", new("b")));
@@ -311,7 +311,7 @@ public class SubscriptionTests
     public async Task An_instance_whose_clock_is_behind_loses_no_change_after_a_flush()
     {
         await using var t = await IndexedTenant.StartAsync(records: 3, hasIndexes: false);
-        await using var receiver = await SubscribeAsync(t);
+        await using var receiver = await Receiver.SubscribeAsync(t);
         var store = new RecordStore(t.Tenant.Client.Pin(), "p/");
         var stored = new SubscriptionStore(store, Receiver.Name, default);
         var view = await stored.ReadAsync();
@@ -330,7 +330,7 @@ public class SubscriptionTests
     public async Task A_tenants_token_changes_deletes_and_resends_the_records_of_a_full_tenant(int partitions, bool limitsBytes)
     {
         await using var t = await IndexedTenant.StartAsync(partitions, records: 40, hasIndexes: false);
-        await using var receiver = await SubscribeAsync(t);
+        await using var receiver = await Receiver.SubscribeAsync(t);
         await receiver.StopAsync();
         await t.Node.Tenants.AlterAsync(Acme, settings => limitsBytes ? settings with { MaxBytes = 500 } : settings with { MaxKeys = 8 });
         await PassAsync(2);
@@ -433,7 +433,7 @@ public class SubscriptionTests
     public async Task A_tenants_token_changes_indexed_records_of_a_full_tenant_in_transactions(int partitions)
     {
         await using var t = await IndexedTenant.StartAsync(partitions, records: 20);
-        await using var receiver = await SubscribeAsync(t);
+        await using var receiver = await Receiver.SubscribeAsync(t);
         await t.Tenant.PutAsync("count", "10");
         await t.Node.Tenants.AlterAsync(Acme, settings => settings with { MaxKeys = 8 });
         await PassAsync(5);
@@ -476,7 +476,7 @@ public class SubscriptionTests
     public async Task The_lag_of_a_busy_record_grows_while_two_instances_fail_in_turns()
     {
         await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
-        await using var receiver = await SubscribeAsync(t);
+        await using var receiver = await Receiver.SubscribeAsync(t);
         receiver.Subscribe(t.Node.Tenants);
         (receiver.Before, receiver.IsAway) = (_ => PassAsync(5), true);
         for (var i = 0; i < 40; i++, await PassAsync(1))
@@ -495,7 +495,7 @@ public class SubscriptionTests
     public async Task A_resend_makes_up_for_writes_that_bypassed_the_set()
     {
         await using var t = await IndexedTenant.StartAsync(partitions: 4, records: 3);
-        await using var receiver = await SubscribeAsync(t);
+        await using var receiver = await Receiver.SubscribeAsync(t);
         await t.Tenant.PutAsync("p/raw", """{"email":"raw"}""");
         await t.Tenant.DeleteAsync("p/000");
         await PassAsync(10);
@@ -509,7 +509,7 @@ public class SubscriptionTests
     public async Task Version_0_5_can_read_the_definitions_and_causes_a_resend_if_it_stores_them()
     {
         await using var t = await IndexedTenant.StartAsync(records: 3);
-        await using var receiver = await SubscribeAsync(t);
+        await using var receiver = await Receiver.SubscribeAsync(t);
         var definitions = JsonNode.Parse((await t.Tenant.GetAsync("~indexes/p/"))!.Value.Text)!.AsObject();
         Assert.Equal((1, """["copy"]"""), ((int)definitions["version"]!, definitions["subscriptions"]!.ToJsonString()));
         definitions.Remove("subscriptions");
@@ -522,7 +522,7 @@ public class SubscriptionTests
     public async Task The_backlog_has_one_key_for_each_changed_record_and_ends_with_a_drop()
     {
         await using var t = await IndexedTenant.StartAsync(records: 5, hasIndexes: false);
-        await (await SubscribeAsync(t)).DisposeAsync();
+        await (await Receiver.SubscribeAsync(t)).DisposeAsync();
         using var export = new MemoryStream();
         for (var i = 0; i < 20; i++)
             await t.Remote.PutAsync($"{i % 2:D3}", new Person(null, i));
@@ -566,7 +566,7 @@ public class SubscriptionTests
     public async Task Subscribers_with_a_tenants_token_work_off_a_backlog_that_fills_the_tenant(bool limitsBytes, bool needsResend, int seconds = 3)
     {
         await using var t = await IndexedTenant.StartAsync(records: 20, hasIndexes: false);
-        await (await SubscribeAsync(t)).DisposeAsync();
+        await (await Receiver.SubscribeAsync(t)).DisposeAsync();
         await t.Node.Tenants.AlterAsync(Acme, settings => limitsBytes ? settings with { MaxBytes = 1_200 } : settings with { MaxKeys = 30 });
         await PassAsync(2);
         for (var i = 0; i < 20; i++)
@@ -591,7 +591,7 @@ public class SubscriptionTests
     public async Task A_full_tenant_changes_an_indexed_value(int partitions)
     {
         await using var t = await IndexedTenant.StartAsync(partitions, records: 20);
-        await using var receiver = await SubscribeAsync(t);
+        await using var receiver = await Receiver.SubscribeAsync(t);
         await PassAsync(5);
         var keys = await t.Tenant.CountAsync(KeyRange.All);
         await t.Node.Tenants.AlterAsync(Acme, settings => settings with { MaxKeys = keys * 3 / 4 });
@@ -609,7 +609,7 @@ public class SubscriptionTests
     public async Task A_backlog_of_many_times_the_quota_of_operations_ends_without_locking_the_tenant_out(string subscriber)
     {
         await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
-        await using var receiver = await SubscribeAsync(t);
+        await using var receiver = await Receiver.SubscribeAsync(t);
         await receiver.StopAsync();
         await Task.WhenAll(Enumerable.Range(0, 500).Select(i => t.People.PutAsync($"{i}", new Person(null, i)).AsTask()));
         receiver.Subscribe(await ThrottleAsync(t, subscriber, 40));
@@ -630,7 +630,7 @@ public class SubscriptionTests
     public async Task A_client_confirms_a_batch_whose_bytes_use_up_the_quota_of_operations_for_long(string subscriber, bool isResend)
     {
         await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
-        await using var receiver = await SubscribeAsync(t);
+        await using var receiver = await Receiver.SubscribeAsync(t);
         await receiver.StopAsync();
         var person = new Person(new string('x', 2 << 20));
         if (isResend)
@@ -653,7 +653,7 @@ public class SubscriptionTests
     public async Task A_client_works_off_a_backlog_while_the_catalogue_does_not_tell_the_quota()
     {
         await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
-        await using var receiver = await SubscribeAsync(t, new() { MaxBatchSize = 20 });
+        await using var receiver = await Receiver.SubscribeAsync(t, new() { MaxBatchSize = 20 });
         await receiver.StopAsync();
         await Task.WhenAll(Enumerable.Range(0, 100).Select(i => t.People.PutAsync($"{i}", new Person(null, i)).AsTask()));
         var (tenants, reads) = (t.Cluster.CreateClient().Tenants, 0);
@@ -683,28 +683,13 @@ public class SubscriptionTests
     public async Task The_neighbour_of_a_refused_record_is_delivered_while_the_tenant_is_busy()
     {
         await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
-        await using var receiver = await SubscribeAsync(t, new() { MaxBatchSize = 8 });
-        receiver.Before = RefuseNegativeAge;
+        await using var receiver = await Receiver.SubscribeAsync(t, new() { MaxBatchSize = 8 });
+        receiver.Before = Receiver.RefuseNegativeAge;
         await PutManyAsync(t, 0);
         await t.Tenant.TransactAsync(async tx => await t.People.In(tx).PutAsync("a", new("a")) && await t.People.In(tx).PutAsync("b", new("b", -1)));
         for (var round = 1; round <= 50; round++)
             await PutManyAsync(t, round);
         Assert.NotNull(receiver.Find("a"));
-    }
-
-    [Fact]
-    public async Task A_resend_that_waits_at_a_refused_record_lets_the_changes_pass()
-    {
-        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
-        await t.People.PutAsync("a", new Person("a", -1));
-        await using var receiver = new Receiver { Before = RefuseNegativeAge };
-        receiver.Subscribe(t.Node.Tenants, new() { MaxBatchSize = 8, MaxRetryDelay = TimeSpan.FromSeconds(1) });
-        await PassAsync(10);
-        await PutManyAsync(t, 1);
-        await PassAsync(2);
-        Assert.True(await t.People.ListSubscriptionsAsync() is [{ Backlog: 0, IsResending: true }]);
-        await t.People.DeleteAsync("a");
-        await receiver.AssertEqualAsync(t.Tenant);
     }
 
     [Fact]
@@ -731,8 +716,8 @@ public class SubscriptionTests
     public async Task A_refused_record_holds_up_no_other_record_or_tenant()
     {
         await using var t = await IndexedTenant.StartAsync();
-        await using var receiver = await SubscribeAsync(t);
-        receiver.Before = RefuseNegativeAge;
+        await using var receiver = await Receiver.SubscribeAsync(t);
+        receiver.Before = Receiver.RefuseNegativeAge;
         await Task.WhenAll(Enumerable.Range(-1, 9).Select(i => t.People.PutAsync($"{i}", new Person(null, i)).AsTask()));
         var other = await t.Node.Tenants.CreateAsync("other");
         await PeopleOf(other).PutAsync("a", new Person("a"));
@@ -802,9 +787,6 @@ public class SubscriptionTests
 
     private static Task PassAsync(double seconds) => Wait.SimulatedAsync(TimeSpan.FromSeconds(seconds), default);
 
-    private static Task RefuseNegativeAge(RecordBatch<Person> batch) =>
-        batch.Records.Any(record => record.Value.Age < 0) ? throw new FormatException() : Task.CompletedTask;
-
     /// <summary>Changes 30 records, and takes at least 100 ms.</summary>
     private static Task PutManyAsync(IndexedTenant t, int age) =>
         Task.WhenAll([PassAsync(0.1), .. Enumerable.Range(0, 30).Select(i => t.People.PutAsync($"c{i}", new Person(null, age)).AsTask())]);
@@ -816,13 +798,5 @@ public class SubscriptionTests
         await PassAsync(2);
         var token = subscriber == "tenant" ? await t.Node.Tenants.CreateTokenAsync(Acme) : null;
         return subscriber == "node" ? t.Node.Tenants : t.Cluster.CreateClient(o => (o.Tenant, o.Token) = (Acme, token)).Tenants;
-    }
-
-    private static async Task<Receiver> SubscribeAsync(IndexedTenant t, SubscriptionOptions? options = null)
-    {
-        var receiver = new Receiver();
-        receiver.Subscribe(t.Node.Tenants, options);
-        await receiver.AssertEqualAsync(t.Tenant);
-        return receiver;
     }
 }

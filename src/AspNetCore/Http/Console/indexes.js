@@ -51,11 +51,15 @@ async function followSubscriptions(signal) {
 
 function showSubscriptions() {
   $('subscriptions').hidden = !subscriptions.length
-  show($('subscriptions').querySelector('ul'), ...subscriptions.map(({ prefix, name, backlog, lagMs, isResending }) => {
+  show($('subscriptions').querySelector('ul'), ...subscriptions.map(({ prefix, name, backlog, lagMs, isResending, refused, refusedKeys }) => {
     const link = linkTo('data', { tenant: dataTenant, prefix }, quote(name))
     const state = backlog ? `${plural(backlog, 'change')} waiting, ${period(lagMs)} behind` : isResending ? 'no change waiting' : 'up to date'
     link.append(make('span', {}, isResending ? 'resending' : ''),
       make('small', { className: lagMs > 60_000 ? 'danger' : '' }, `${prefix} ${state}`))
+    if (refused) {
+      const examples = refusedKeys.slice(0, 3).map(key => quote(key)).join(', ')
+      link.append(make('small', { className: 'danger' }, `${plural(refused, 'record')} refused, such as ${examples}`))
+    }
     return make('li', {}, link)
   }))
   showIndexWarning()

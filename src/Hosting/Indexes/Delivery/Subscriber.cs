@@ -1,11 +1,16 @@
+using System.Diagnostics;
 using Microsoft.Extensions.Logging;
+using RaftKv.Consensus.Groups;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Watches;
 
 namespace RaftKv.Hosting.Indexes;
 
 /// <summary>A batch before its records are converted to the application's type.</summary>
-internal sealed record RawBatch(IReadOnlyList<KeyEntry> Records, IReadOnlyList<string> DeletedKeys, long Version, long? DropBelowVersion = null);
+internal sealed record RawBatch(IReadOnlyList<KeyEntry> Records, IReadOnlyList<string> DeletedKeys, long Version, long? DropBelowVersion = null)
+{
+    public bool HasKeys => Records.Count + DeletedKeys.Count > 0;
+}
 
 /// <summary>Serves one subscription in all tenants. A tenant has a <see cref="TenantDelivery"/> only while it may have work. Thread-safe.</summary>
 /// <remarks>Invariant: no state of a tenant and no exception of the handler ends the subscriber (<c>SubscriptionTests</c>).</remarks>
@@ -36,16 +41,17 @@ internal sealed partial class Subscriber(
     // Guarded by the lock of _active.
     private readonly Dictionary<Func<Task<ChangedTenants>>, FeedState> _feeds = [];
 
+    // Limits the batches that are read or handled at a time.
+    private readonly SemaphoreSlim _slots = new(options.Concurrency);
+
+    // Failed batches of all tenants since the receiver has accepted one.
+    private long _failures;
+
     public string Name => name;
 
     public SubscriptionOptions Options => options;
 
     public ClientClock Clock => context.Clock;
-
-    public Func<RecordStore, RawBatch, CancellationToken, Task> Handler => handler;
-
-    /// <summary>Limits the batches that are read or handled at a time.</summary>
-    public SemaphoreSlim Slots { get; } = new(options.Concurrency);
 
     /// <summary>Returns true if the catalogue has no tenant with a name.</summary>
     public required Func<string, CancellationToken, Task<bool>> IsDropped { get; init; }
@@ -64,7 +70,28 @@ internal sealed partial class Subscriber(
         await ended.ConfigureAwait(false);
     }
 
-    public void Dispose() => Slots.Dispose();
+    public void Dispose() => _slots.Dispose();
+
+    /// <summary>Gives a batch to the handler, unless it has no content. Throws if the read does, and returns the handler's exception.</summary>
+    /// <remarks>The read waits for a slot, so waiting tenants hold no records in memory.</remarks>
+    public async Task<(RawBatch Batch, Exception? Failure)> TryHandleAsync(
+        RecordStore store, Func<Task<RawBatch>> read, CancellationToken cancellationToken)
+    {
+        await _slots.WaitAsync(cancellationToken).ConfigureAwait(false);
+        try
+        {
+            var batch = await read().ConfigureAwait(false);
+            return (batch, batch.HasKeys || batch.DropBelowVersion is not null
+                ? await TryCallHandlerAsync(store, batch, cancellationToken).ConfigureAwait(false) : null);
+        }
+        finally
+        {
+            _slots.Release();
+        }
+    }
+
+    /// <summary>Returns the pause after a failed batch. All tenants count together, so that they do not flood a receiver that is away.</summary>
+    public TimeSpan CountFailure() => options.PauseAfter(Interlocked.Increment(ref _failures));
 
     /// <summary>Returns a store that stays with the tenant which answers first.</summary>
     public RecordStore Open(string tenant) => new(open(tenant).Pin(), records.Prefix);
@@ -91,6 +118,31 @@ internal sealed partial class Subscriber(
 
     [LoggerMessage(621, LogLevel.Warning, "subscription {name} lags: {reason}")]
     private static partial void LogLag(ILogger logger, string name, string reason);
+
+    private async Task<Exception?> TryCallHandlerAsync(RecordStore store, RawBatch batch, CancellationToken cancellationToken)
+    {
+        RequestMetrics.ResumeSpans();
+        // An unused default tenant gets empty batches while the application is idle.
+        var span = Activity.Current = batch.HasKeys && Tracing.HasListeners ? Tracing.Start($"deliver {name}", ActivityKind.Consumer) : null;
+        span?.SetTag("db.namespace", store.Client.Name);
+        Exception? failure = null;
+        try
+        {
+            await handler(store, batch, cancellationToken).ConfigureAwait(false);
+            if (batch.HasKeys)
+                Interlocked.Exchange(ref _failures, 0);
+        }
+#pragma warning disable CA1031 // the handler can throw anything, and gets the records again
+        catch (Exception e)
+#pragma warning restore CA1031
+        {
+            failure = e;
+        }
+
+        if (span is not null)
+            Tracing.End(span, failure?.GetType().FullName);
+        return failure;
+    }
 
     /// <summary>The tenant is null for a failing feed, which can hide the changes of any tenant.</summary>
     private (string? Tenant, TimeSpan Lag) FindFurthest()

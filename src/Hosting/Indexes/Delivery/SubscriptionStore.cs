@@ -11,13 +11,14 @@ namespace RaftKv.Hosting.Indexes;
 /// <param name="Anchor">Revision of the anchor; null if it is missing, or comes from another cluster or tenant.</param>
 /// <param name="State">The progress; null before the first turn.</param>
 /// <param name="Unmarked">See <see cref="StoredIndexes.Unmarked"/>.</param>
-internal sealed record SubscriptionView(bool IsDefined, ulong? Anchor, SubscriptionState? State, long Unmarked)
+/// <param name="Generation">The reader's <see cref="SubscriptionOptions.Generation"/>.</param>
+internal sealed record SubscriptionView(bool IsDefined, ulong? Anchor, SubscriptionState? State, long Unmarked, int Generation)
 {
     /// <summary>True if the state belongs to the present records.</summary>
     public bool IsAnchored => Anchor is not null && State?.Anchor == Anchor;
 
     /// <summary>True if the next turn begins a resend. Writes without a mark let a running resend end first, or it might never end.</summary>
-    public bool NeedsResend => !IsAnchored || (State!.ResendVersion is null && State.Unmarked != Unmarked);
+    public bool NeedsResend => !IsAnchored || State!.Generation < Generation || (State.ResendVersion is null && State.Unmarked != Unmarked);
 
     public bool IsSameTurn(SubscriptionView other) => (IsDefined, Anchor, State) == (other.IsDefined, other.Anchor, other.State);
 }
@@ -29,12 +30,18 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
     private const int MaxBatchBytes = 4 << 20, MaxDiscardedMarks = 500, FewMarks = 16;
 
     private readonly IndexSteps _steps = new(store, cancellationToken);
-    private readonly SubscriptionKeys _keys = store.Keys.SubscriptionOf(name);
     private bool _isQuotaUnknown;
+
+    public RecordStore Records => store;
+
+    public SubscriptionKeys Keys { get; } = store.Keys.SubscriptionOf(name);
+
+    /// <inheritdoc cref="SubscriptionOptions.Generation"/>
+    public int Generation { get; init; }
 
     private TenantClient Client => store.Client;
 
-    private ReadOnlyMemory<byte>[] ViewKeys => [store.Keys.Definitions, _keys.Anchor, _keys.State];
+    private ReadOnlyMemory<byte>[] ViewKeys => [store.Keys.Definitions, Keys.Anchor, Keys.State];
 
     /// <summary>A restore into another cluster or tenant, and a recovery, keep the revisions. The ids are known after the first answer.</summary>
     private string Origin => FormattableString.Invariant($"{Client.Context.ReadClusterId():x16}/{(Client.Keys as PinnedRouter)?.Id ?? 0}");
@@ -53,13 +60,13 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
                 break;
             if (view.Anchor is not { } anchor)
             {
-                await TryPutAsync(view, _keys.Anchor, Encoding.UTF8.GetBytes(Origin)).ConfigureAwait(false);
+                await TryPutAsync(view, Keys.Anchor, Encoding.UTF8.GetBytes(Origin)).ConfigureAwait(false);
                 continue;
             }
 
-            var version = Math.Max(Math.Max(view.State?.Version ?? 0, highest) + 1, Client.WallNow * TimeSpan.MicrosecondsPerMillisecond);
-            var state = view.NeedsResend || view.State!.Version < highest
-                ? new(version, anchor, version, null, view.Unmarked) : view.State with { Version = version };
+            var first = Math.Max(Math.Max(view.State?.Version ?? 0, highest) + 1, Client.WallNow * TimeSpan.MicrosecondsPerMillisecond);
+            var state = view.NeedsResend || view.State!.Version < highest ? new(first, anchor, first, null, view.Unmarked) : view.State;
+            state = state with { Version = first + SubscriptionState.VersionsPerTurn - 1, Generation = Generation };
             if (await TryStoreAsync(view, state).ConfigureAwait(false) is { } begun)
                 return begun;
         }
@@ -73,7 +80,7 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
         string? continuation = null;
         do
         {
-            var marks = await ReadMarksAsync(MaxDiscardedMarks, continuation).ConfigureAwait(false);
+            var marks = await ReadMarksAsync(Keys.Marks, MaxDiscardedMarks, continuation).ConfigureAwait(false);
             if (!(await ReadAsync().ConfigureAwait(false)).NeedsResend)
                 return;
             await DeleteMarksAsync(marks.Items).ConfigureAwait(false);
@@ -84,12 +91,44 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
 
     /// <summary>Returns the new view; null if the stored one has changed.</summary>
     public async Task<SubscriptionView?> TryStoreAsync(SubscriptionView view, SubscriptionState state) =>
-        await TryPutAsync(view, _keys.State, state.ToBytes()).ConfigureAwait(false) ? view with { State = state } : null;
+        await TryPutAsync(view, Keys.State, state.ToBytes()).ConfigureAwait(false) ? view with { State = state } : null;
+
+    /// <summary>Replaces the mark of a record, if it has one, by a refusal. Returns false if the stored view has changed.</summary>
+    /// <remarks>An earlier refusal keeps its date. It gets a new revision, so that a late turn cannot delete it.</remarks>
+    public Task<bool> TryRefuseAsync(SubscriptionView view, byte[] recordKey, long date, int length, KeyEntry? mark) =>
+        TryChangeAsync(view, async transaction =>
+        {
+            var key = Keys.RefusalOf(recordKey);
+            var since = await transaction.GetAsync(key).ConfigureAwait(false) is { } earlier ? SubscriptionKeys.DateOf(earlier) : date;
+            store.PutBeyondQuota(transaction, key, Keys.MarkValue(recordKey, since, length));
+            if (mark is { } sent && (await transaction.GetAsync(sent.Key).ConfigureAwait(false))?.Revision == sent.Entry.Revision)
+                transaction.Delete(sent.Key);
+        });
+
+    /// <summary>True if more than half of the records are refused.</summary>
+    public Task<bool> AreMostRefusedAsync() => RetryAsync(async () =>
+        await Client.CountAsync(store.Keys.Records, false, default, cancellationToken).ConfigureAwait(false) is > 0 and var records
+        && 2 * await Client.CountAsync(Keys.Refusals, false, default, cancellationToken).ConfigureAwait(false) > records);
+
+    /// <summary>Returns the stored refusals of marked records.</summary>
+    public async Task<List<KeyEntry>> ReadRefusalsAsync(IReadOnlyList<KeyEntry> marks)
+    {
+        ReadOnlyMemory<byte>[] keys = [.. marks.Select(mark => Keys.RefusalOf(Keys.OwnerOf(mark.Entry).ToArray()))];
+        var entries = await RetryAsync(() => Client.GetPlainAsync(keys, default, cancellationToken).AsTask()).ConfigureAwait(false);
+        return [.. keys.Zip(entries, static (key, entry) => entry is { } found ? new KeyEntry(key, found) : default(KeyEntry?)).OfType<KeyEntry>()];
+    }
+
+    /// <summary>Returns the date of the first refusal; null if there is none.</summary>
+    public async Task<long?> ReadRefusedSinceAsync() =>
+        await ReadFirstAsync(Keys.Refusals).ConfigureAwait(false) is { } first ? SubscriptionKeys.DateOf(first.Entry) : null;
+
+    public async Task<KeyEntry?> ReadFirstAsync(KeyRange marks) =>
+        (await ReadMarksAsync(marks, 1, null).ConfigureAwait(false)).Items is [var first] ? first : null;
 
     /// <summary>Returns the next marks whose records fit into a batch.</summary>
-    public async Task<RangePage<KeyEntry>> ReadMarksAsync(int limit, string? continuation)
+    public async Task<RangePage<KeyEntry>> ReadMarksAsync(KeyRange marks, int limit, string? continuation)
     {
-        var page = await ReadPageAsync(_keys.Marks, limit, continuation).ConfigureAwait(false);
+        var page = await RetryAsync(() => ReadPageAsync(marks, limit, continuation)).ConfigureAwait(false);
         // Each record counts as an operation. The other half of the quota stays for the tenant's other calls.
         var quota = page.Items.Count <= FewMarks ? 0 : await ReadQuotaAsync().ConfigureAwait(false);
         var most = quota == 0 ? page.Items.Count : Math.Clamp(quota / 2, 1, page.Items.Count);
@@ -100,13 +139,17 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
             : new() { Items = [.. page.Items.Take(count)], Continuation = Continuations.Encode(page.Items[count - 1].Key.Span) };
     }
 
+    /// <inheritdoc cref="IndexSteps.RetryAsync"/>
+    public Task<T> RetryAsync<T>(Func<Task<T>> step) => _steps.RetryAsync(step);
+
+    /// <summary>Makes one attempt to read a page of a resend.</summary>
     public Task<RangePage<KeyEntry>> ReadRecordsAsync(int limit, string? continuation) => ReadPageAsync(store.Keys.Records, limit, continuation);
 
-    /// <summary>Reads the present values of marked records.</summary>
-    public async Task<RawBatch> ReadMarkedAsync(IReadOnlyList<KeyEntry> marks, long version)
+    /// <summary>Makes one attempt to read the present values of marked records. The batch has no version yet.</summary>
+    public async Task<RawBatch> ReadMarkedAsync(IReadOnlyList<KeyEntry> marks)
     {
-        ReadOnlyMemory<byte>[] keys = [.. marks.Select(mark => _keys.OwnerOf(mark.Entry))];
-        var entries = await _steps.RetryAsync(() => Client.GetPlainAsync(keys, default, cancellationToken).AsTask()).ConfigureAwait(false);
+        ReadOnlyMemory<byte>[] keys = [.. marks.Select(mark => Keys.OwnerOf(mark.Entry))];
+        var entries = await Client.GetPlainAsync(keys, default, cancellationToken).ConfigureAwait(false);
         var (records, deleted) = (new List<KeyEntry>(keys.Length), new List<string>());
         for (var i = 0; i < keys.Length; i++)
         {
@@ -116,7 +159,7 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
                 deleted.Add(store.Keys.NameOf(keys[i]));
         }
 
-        return new(records, deleted, version);
+        return new(records, deleted, 0);
     }
 
     /// <summary>Sends one request for each partition, because a transaction over several would hold up the writers of these records.</summary>
@@ -145,29 +188,36 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
         }
     }
 
-    private Task<RangePage<KeyEntry>> ReadPageAsync(KeyRange range, int limit, string? continuation) => _steps.RetryAsync(() =>
+    private Task<RangePage<KeyEntry>> ReadPageAsync(KeyRange range, int limit, string? continuation) =>
         KeyScans.ReadPageAsync(Client.Scan(range, new() { Limit = limit + 1, Continuation = continuation }, cancellationToken), limit, MaxBatchBytes)
-            .AsTask());
+            .AsTask();
 
     /// <summary>A step that follows a batch waits until the quota has paid for it. If it gave up, the same batch would come for ever.</summary>
     private Task<T> RetryAsync<T>(bool followsBatch, Func<Task<T>> step) =>
         _steps.RetryAsync(() => Client.SendPageAsync(followsBatch, () => new ValueTask<T>(step()), null, cancellationToken).AsTask());
 
-    private Task<bool> TryPutAsync(SubscriptionView view, byte[] key, byte[] value) => RetryAsync(followsBatch: true, () => Client.TransactAsync(
-        async transaction =>
-        {
-            if (!ToView(await transaction.GetManyAsync(ViewKeys).ConfigureAwait(false)).IsSameTurn(view))
-                return false;
-            store.PutBeyondQuota(transaction, key, value);
-            return true;
-        },
-        default,
-        cancellationToken));
+    private Task<bool> TryPutAsync(SubscriptionView view, byte[] key, byte[] value) => TryChangeAsync(view, transaction =>
+    {
+        store.PutBeyondQuota(transaction, key, value);
+        return Task.CompletedTask;
+    });
+
+    private Task<bool> TryChangeAsync(SubscriptionView view, Func<TenantTransaction, Task> change) =>
+        RetryAsync(followsBatch: true, () => Client.TransactAsync(
+            async transaction =>
+            {
+                if (!ToView(await transaction.GetManyAsync(ViewKeys).ConfigureAwait(false)).IsSameTurn(view))
+                    return false;
+                await change(transaction).ConfigureAwait(false);
+                return true;
+            },
+            default,
+            cancellationToken));
 
     private SubscriptionView ToView(IReadOnlyList<Entry?> entries)
     {
         var stored = store.Remember(entries[0]).Stored;
         var anchor = entries[1] is { } entry && entry.Text == Origin ? entry.Revision : default(ulong?);
-        return new(stored.HasSubscription(name), anchor, SubscriptionState.Read(_keys.State, entries[2]), stored.Unmarked);
+        return new(stored.HasSubscription(name), anchor, SubscriptionState.Read(Keys.State, entries[2]), stored.Unmarked, Generation);
     }
 }

@@ -34,7 +34,7 @@ public sealed class IndexApiTests
         await new RecordStore(node.Tenants.Open("orders").Client, "member/").ResendAsync("search", adds: true, default);
         await members.DeleteAsync("3");
         var listed = Assert.Single(await ReadAsync<List<SubscriptionSummary>>(node, "/v1/tenants/orders/subscriptions"));
-        Assert.Equal(new("member/", "search", Backlog: 1, listed.LagMs, IsResending: true), listed);
+        Assert.Equal(new("member/", "search", Backlog: 1, listed.LagMs, IsResending: true, Refused: 0, listed.RefusedKeys), listed);
     }
 
     [Theory]
