@@ -48,13 +48,13 @@ public sealed class FreeHeap(Func<long> limit, Func<bool, long> measure, Func<lo
         }
     }
 
-    /// <summary>True if a recent collection has left no room. While a long one runs, <see cref="HasRoom"/> counts garbage too.</summary>
-    public bool IsFullWithoutGarbage()
+    /// <summary>True if a recent collection has left no room for these bytes. While a long one runs, <see cref="HasRoom"/> counts garbage too.</summary>
+    public bool IsFullWithoutGarbage(long bytes = 0)
     {
-        if (HasRoom(0))
+        if (HasRoom(bytes))
             return false;
         lock (_gate)
-            return _collectedRoom < Waiting && milliseconds() <= _pausesUntil + LongestValidity;
+            return _collectedRoom < Waiting + bytes && milliseconds() <= _pausesUntil + LongestValidity;
     }
 
     /// <summary>True if another collection would gain little, unless the application has released objects since the last one.</summary>

@@ -15,6 +15,8 @@ public sealed class MemoryAccount(Func<long> limit)
     /// <summary>Allotments up to this size are urgent: see <see cref="Allotment.TryGrow"/>.</summary>
     private const long ShortBytes = 64 << 10;
 
+    private const long LongBytes = 1 << 20;
+
     /// <summary>The most periods of <see cref="WaitTimeout"/> in one wait.</summary>
     private const int MaxWaits = 6;
 
@@ -49,6 +51,9 @@ public sealed class MemoryAccount(Func<long> limit)
     /// <summary>Time after which <see cref="Allotment.TryResizeAsync"/> gives up, unless another tenant has its turn.</summary>
     public TimeSpan WaitTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
+    /// <summary>The heap that an application leaves; null if it always has room for the limit and the exempt allotment.</summary>
+    public FreeHeap? Heap { get; init; }
+
     internal TimeProvider Clock { get; init; } = Ambient.Time;
 
     private long Free => Limit - _used + (_exempt?.Bytes ?? 0);
@@ -56,6 +61,9 @@ public sealed class MemoryAccount(Func<long> limit)
     /// <summary>Returns an empty allotment.</summary>
     /// <param name="client">Identifies a connection that has several allotments. It may delay its own requests for any time.</param>
     public Allotment Begin(string tenant, object? client = null) => new(this, tenant) { Client = client };
+
+    /// <summary>True if a long request does not fit into the <see cref="Heap"/>, and has to be refused. Can wait for 50 ms.</summary>
+    public bool ExceedsHeap(long bytes) => bytes > LongBytes && Heap?.IsFullWithoutGarbage(bytes) is true;
 
     /// <summary>True if this tenant waits for memory, or another one does although it holds little.</summary>
     public bool HasWaiters(string tenant)

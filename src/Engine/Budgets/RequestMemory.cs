@@ -24,6 +24,9 @@ public sealed class RequestMemory
     private const long FewBytes = 4 << 20;
     private const long MaxAccountBytes = 1 << 30, SmallBacklog = 256 << 10;
 
+    /// <summary>Up to this size, a heap with an application and full indexes can lack the room for the copies of a long write.</summary>
+    private const long SmallHeap = 256 << 20;
+
     private readonly FairAllowance<string> _commands = new(Ratio);
     private readonly FreeHeap? _heap;
     private volatile MemoryBudget _budget;
@@ -32,7 +35,8 @@ public sealed class RequestMemory
     public RequestMemory(MemoryBudget budget)
     {
         (_budget, _heap) = (budget, budget.Heap);
-        (Input, Replies, Reads) = (new(LimitOfAccount), new(LimitOfAccount), new(LimitOfAccount));
+        Input = new(LimitOfAccount) { Heap = budget.HeapLimit <= SmallHeap ? _heap : null };
+        (Replies, Reads) = (new(LimitOfAccount), new(LimitOfAccount));
     }
 
     /// <summary>Long commands, frames and bodies, from their arrival to their answer.</summary>

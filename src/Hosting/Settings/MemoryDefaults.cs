@@ -23,7 +23,7 @@ internal static class MemoryDefaults
     private const long HostBytes = 48L << 20;
 
     /// <summary>Bytes that this process may use. In a container, .NET allows its heap three quarters of the limit.</summary>
-    public static long Available => Ambient.Simulator is null ? GC.GetGCMemoryInfo().TotalAvailableMemoryBytes : SimulatedBytes;
+    public static long Available => Ambient.Simulator is null ? HeapLimit.Original : SimulatedBytes;
 
     /// <summary>Returns the default budget of all nodes of a process. The garbage collector needs a quarter of a node's memory.</summary>
     /// <param name="available">Memory of the process.</param>

@@ -32,6 +32,9 @@ internal sealed class InputMemory(MemoryAccount account, RespSession session, Co
     /// <summary>True if memory is reserved for received bytes, or for the long command of an unanswered operation.</summary>
     public bool IsHeld => HasInput || _passed is { Bytes: > 0 };
 
+    /// <summary>True if the command that is being received is too long for the heap that the application leaves.</summary>
+    public bool ExceedsHeap => HasInput && account.ExceedsHeap(ReceivedCost);
+
     private bool HasInput => _received is { IsWaiting: false };
 
     private string Tenant => session.NeedsAuthentication ? Strangers : session.Tenant;

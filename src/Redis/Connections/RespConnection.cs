@@ -392,6 +392,8 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
                     _input.KeepIncomplete(data);
                     if (_input.UnreadBytes == 0)
                         _pending.OnInputEnded();
+                    else if (_inputMemory.ExceedsHeap)
+                        _executor.ReportParseError("OOM the node has no memory for this long command, which had no effect", thenClose: true);
                     return;
                 }
                 if (status is RespParseStatus.Oversized or RespParseStatus.Error

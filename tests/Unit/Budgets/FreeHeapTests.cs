@@ -1,5 +1,6 @@
 using RaftKv.Engine.Budgets;
 using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Settings;
 using RaftKv.Tests.Harness;
 using Xunit;
 
@@ -35,6 +36,26 @@ public sealed class FreeHeapTests
     [InlineData(150, true)]
     public void Garbage_does_not_make_the_heap_full(long liveBytes, bool isFull) =>
         Assert.Equal(isFull, new FreeHeap(() => 100, collects => collects ? liveBytes : 200, () => 0).IsFullWithoutGarbage());
+
+    [Theory]
+    [InlineData(192, 256, 168L)]
+    [InlineData(240, 320, 232L)]
+    [InlineData(384, 512, null)]
+    [InlineData(200, 256, null)]
+    public void Only_the_default_limit_of_the_heap_is_lowered_to_fit_a_small_container(long present, long container, long? expected) =>
+        Assert.Equal(expected * Mebibyte, HeapLimit.Choose(present * Mebibyte, container * Mebibyte));
+
+    [Theory]
+    [InlineData(192, true)]
+    [InlineData(384, false)]
+    public void Only_a_small_heap_refuses_long_input(long heap, bool refuses)
+    {
+        var process = new ProcessMemory(heap * Mebibyte, _ => heap * Mebibyte);
+        var input = new RequestMemory(process.CreateBudget(new(), shards: 1)).Input;
+        Assert.Equal(refuses, input.Heap is not null);
+        Wait.Until(() => input.ExceedsHeap(3 * Mebibyte) == refuses);
+        Assert.False(input.ExceedsHeap(Mebibyte));
+    }
 
     [Fact]
     public void Callers_do_not_wait_for_a_long_collection_and_its_result_does_not_hide_later_objects()

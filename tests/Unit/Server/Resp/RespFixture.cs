@@ -53,7 +53,7 @@ internal sealed class RespFixture : IDisposable
             Memory = new(new MemoryBudget(static () => long.MaxValue, shards: 1))
             {
                 Replies = new(() => 2 * maxTenantReplies),
-                Input = new(() => InputLimit),
+                Input = new(() => InputLimit) { Heap = new(() => FreeHeapBytes, static _ => 0, static () => 0) },
             },
             Limiters = Limiters,
             Channels = channels ?? new ChannelHub(static _ => { }),
@@ -67,6 +67,8 @@ internal sealed class RespFixture : IDisposable
     }
 
     public long InputLimit { get; set; } = 1 << 30;
+
+    public long FreeHeapBytes { get; init; } = 1L << 40;
 
     /// <summary>
     /// A clock that never advances. Otherwise a slow machine would make connections continue in a later run, which a

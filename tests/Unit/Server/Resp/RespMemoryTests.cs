@@ -287,6 +287,21 @@ public sealed class RespMemoryTests
     }
 
     [Fact]
+    public void A_command_that_does_not_fit_into_the_heap_is_refused_at_its_start_and_behind_earlier_replies()
+    {
+        using var fixture = new RespFixture { FreeHeapBytes = 4 << 20 };
+        var (client, other) = (fixture.Connect(), fixture.Connect());
+        var command = RespFixture.Client.Encode("SET", "a", new string('v', 2 << 20));
+        var replies = client.Send(RespFixture.Client.Encode("SET", "b", "") + command[..100_000]);
+        // The heap is measured on another thread, and each further byte asks again.
+        Wait.Until(() => (replies += client.IsClosed ? client.Received() : client.Send("v")).Contains("-OOM", StringComparison.Ordinal));
+        Assert.Equal("+OK\r\n-OOM the node has no memory for this long command, which had no effect\r\n", replies);
+        Assert.True(client.IsClosed);
+        Assert.Equal(":0\r\n", other.Do("EXISTS", "a"));
+        Assert.Equal("+OK\r\n", other.Do("SET", "a", new string('v', 1 << 20)));
+    }
+
+    [Fact]
     public void A_pipeline_without_memory_has_few_operations_in_flight()
     {
         using var fixture = NewFixture();
