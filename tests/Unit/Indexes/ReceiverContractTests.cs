@@ -193,6 +193,24 @@ public class ReceiverContractTests
     }
 
     [Fact]
+    public async Task A_resend_ends_while_new_records_are_refused()
+    {
+        await using var t = await IndexedTenant.StartAsync(records: 200, hasIndexes: false);
+        await using var receiver = await Receiver.SubscribeAsync(t);
+        receiver.Before = Receiver.RefuseNegativeAge;
+        for (var i = 0; i < 120; i++, await PassAsync(0.2))
+        {
+            await t.People.PutAsync($"new{i:D3}", new Person(null, -1));
+            if (i == 30)
+                await t.People.ResendAsync(Receiver.Name);
+            // The receiver shows that it works.
+            await t.People.PutAsync("000", new Person(null, i));
+        }
+
+        Assert.Equal(2, receiver.Resends);
+    }
+
+    [Fact]
     public async Task A_resend_keeps_the_copies_while_most_records_are_refused()
     {
         await using var t = await IndexedTenant.StartAsync(records: 10, hasIndexes: false);

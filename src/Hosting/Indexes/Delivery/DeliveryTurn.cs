@@ -89,7 +89,7 @@ internal sealed class DeliveryTurn(
         var failure = await TryHandleAsync(ReadAsync).ConfigureAwait(false);
         progress.Resend.Advance(page, isAccepted: failure is null);
         HasMore |= page.Continuation is not null || !IsResendHeld();
-        progress.HeldResend = failure is null && page.Continuation is null && !drops ? State.ResendVersion : null;
+        progress.HeldResend = null;
         if (failure is not null)
         {
             Retries.Unsettle();
@@ -106,11 +106,16 @@ internal sealed class DeliveryTurn(
             return await TryStorePlaceAsync(null).ConfigureAwait(false);
         }
 
-        return page.Items.Count == 0 || await TryStorePlaceAsync(Continuations.Encode(page.Items[^1].Key.Span)).ConfigureAwait(false);
+        // The receiver may have ignored the page of a turn that is over.
+        if (page.Items.Count > 0 && !await TryStorePlaceAsync(Continuations.Encode(page.Items[^1].Key.Span)).ConfigureAwait(false))
+            return false;
+        progress.HeldResend = page.Continuation is null ? State.ResendVersion : null;
+        return true;
 
         async Task<RawBatch> ReadAsync()
         {
-            page = await stored.ReadRecordsAsync(progress.Resend.Size, place).ConfigureAwait(false);
+            // A held resend has seen the last record. Later ones have marks.
+            page = IsResendHeld() ? new() : await stored.ReadRecordsAsync(progress.Resend.Size, place).ConfigureAwait(false);
             drops = page.Continuation is null && mayDrop;
             return new(page.Items, [], BeginBatch(), drops ? State.ResendVersion : null);
         }
