@@ -48,13 +48,18 @@ public sealed class FreeHeap(Func<long> limit, Func<bool, long> measure, Func<lo
         }
     }
 
-    /// <summary>True if a recent collection has left no room for these bytes. While a long one runs, <see cref="HasRoom"/> counts garbage too.</summary>
+    /// <summary>True if a recent collection has left no room for the bytes. During a long one, <see cref="HasRoom"/> counts garbage.</summary>
     public bool IsFullWithoutGarbage(long bytes = 0)
     {
         if (HasRoom(bytes))
             return false;
         lock (_gate)
-            return _collectedRoom < Waiting + bytes && milliseconds() <= _pausesUntil + LongestValidity;
+        {
+            // A request cannot wait for the running collection, so an old result serves it.
+            var isValid = milliseconds() <= _pausesUntil + LongestValidity
+                || (bytes > 0 && _collectsSince is not null && _pausesUntil > long.MinValue);
+            return isValid && _collectedRoom < Waiting + bytes;
+        }
     }
 
     /// <summary>True if another collection would gain little, unless the application has released objects since the last one.</summary>

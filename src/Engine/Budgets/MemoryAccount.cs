@@ -275,6 +275,7 @@ public sealed class MemoryAccount(Func<long> limit)
         /// <summary>Shrinks, or grows within a limited time. After false, the size is unchanged.</summary>
         public async ValueTask<bool> TryResizeAsync(long bytes, CancellationToken cancellationToken)
         {
+            var before = Bytes;
             if (!TryGrow(bytes))
             {
                 var granted = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -287,7 +288,7 @@ public sealed class MemoryAccount(Func<long> limit)
                 }
             }
 
-            Shrink(bytes);
+            Shrink(Bytes > before && account.ExceedsHeap(bytes) ? before : bytes);
             if (Bytes < bytes)
                 cancellationToken.ThrowIfCancellationRequested();
             return Bytes == bytes;

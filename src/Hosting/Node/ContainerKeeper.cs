@@ -3,7 +3,6 @@ using Microsoft.Extensions.Logging;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
-using RaftKv.Hosting.Settings;
 
 namespace RaftKv.Hosting.Node;
 
@@ -64,9 +63,7 @@ internal sealed partial class ContainerKeeper(ClientSockets? sockets, bool isEmb
 
     private void Watch(CancellationToken cancellationToken)
     {
-        // These stay after the stop, because other nodes of the process may rely on them.
-        if (isEmbedded)
-            HeapLimit.FitInto(sockets!.ContainerBytes);
+        // This stays after the stop, because other nodes of the process may rely on it.
         if (isEmbedded && GarbageLimit.CanCompact)
             PooledArrays.MustCompactFor ??= CompactionRule(sockets!, _garbage);
         for (; !cancellationToken.IsCancellationRequested; Ambient.Sleep(Interval))

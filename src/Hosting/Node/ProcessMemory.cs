@@ -90,14 +90,16 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
     {
         var isShared = options.MemoryBytes == 0;
         var bytes = isShared && takesAll ? available : BudgetOf(options, shards);
+        var isEmbedded = !options.OwnsProcess && IsMeasured;
+        var fitted = isEmbedded && ClientSockets.OfProcess is { } container ? HeapLimit.FitInto(container.ContainerBytes) : null;
         return new MemoryBudget(Limit, shards)
         {
             Ceiling = MemoryDefaults.Budget(available, ownsProcess: true),
             BurstCeiling = available - WorkingBytes,
-            HeapLimit = available,
+            HeapLimit = fitted ?? available,
             RoomForPages = MakeRoomForPages,
             SpareOnMachine = IsMeasured && options.FixedStoreMemoryBytes is null ? MeasureSpare : null,
-            Heap = options.OwnsProcess || !IsMeasured ? null : LazyInitializer.EnsureInitialized(ref _heap, CreateHeap),
+            Heap = isEmbedded ? LazyInitializer.EnsureInitialized(ref _heap, CreateHeap) : null,
         };
 
         long Limit() => isShared ? Math.Max(MemoryDefaults.LeastBudget, bytes / Math.Max(1, Volatile.Read(ref _sharingNodes))) : bytes;

@@ -12,32 +12,45 @@ internal static class HeapLimit
     /// <summary>Compiled code, the runtime, the smallest pages of a store, a few sockets, and the files that the program runs from.</summary>
     private const long OutsideBytes = 88L << 20;
 
-    private static long _beforeFit;
+    private static readonly Lock Gate = new();
+    private static (long From, long To)? _fit;
 
-    /// <summary>The limit without <see cref="FitInto"/>, from which the default sizes follow.</summary>
-    public static long Original => GC.GetGCMemoryInfo().TotalAvailableMemoryBytes is var now && Volatile.Read(ref _beforeFit) is > 0 and var before
-        ? before : now;
+    /// <summary>The limit without <see cref="FitInto"/>, from which the default budget follows.</summary>
+    public static long Original
+    {
+        get
+        {
+            lock (Gate)
+                return _fit?.From ?? GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
+        }
+    }
 
     /// <summary>Returns the limit that fits a container; null if the present one fits, or is not the runtime's default.</summary>
     public static long? Choose(long present, long containerBytes) =>
         Math.Abs(present - (containerBytes / 4 * 3)) < 1 << 20 && containerBytes - OutsideBytes < present ? containerBytes - OutsideBytes : null;
 
-    /// <summary>Lowers the limit for the rest of the process. A program without a compiler needs no more room.</summary>
-    public static void FitInto(long containerBytes)
+    /// <summary>Lowers the limit for the rest of the process. Returns the lowered limit; null if the original one stays.</summary>
+    public static long? FitInto(long containerBytes)
     {
-        var present = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes;
-        if (!RuntimeFeature.IsDynamicCodeCompiled || Choose(present, containerBytes) is not { } limit)
-            return;
-        Volatile.Write(ref _beforeFit, present);
-        try
+        lock (Gate)
         {
-            AppContext.SetData("GCHeapHardLimit", (ulong)limit);
-            GC.RefreshMemoryLimit();
-        }
-        catch (InvalidOperationException)
-        {
-            // The heap is larger already.
-            AppContext.SetData("GCHeapHardLimit", null);
+            // A program without a compiler needs no more room.
+            if (_fit is not null || !RuntimeFeature.IsDynamicCodeCompiled || Choose(Original, containerBytes) is not { } limit)
+                return _fit?.To;
+            try
+            {
+                var original = Original;
+                AppContext.SetData("GCHeapHardLimit", (ulong)limit);
+                GC.RefreshMemoryLimit();
+                _fit = (original, limit);
+            }
+            catch (InvalidOperationException)
+            {
+                // The application's heap is larger already.
+                AppContext.SetData("GCHeapHardLimit", null);
+            }
+
+            return _fit?.To;
         }
     }
 }

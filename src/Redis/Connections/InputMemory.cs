@@ -33,7 +33,7 @@ internal sealed class InputMemory(MemoryAccount account, RespSession session, Co
     public bool IsHeld => HasInput || _passed is { Bytes: > 0 };
 
     /// <summary>True if the command that is being received is too long for the heap that the application leaves.</summary>
-    public bool ExceedsHeap => HasInput && account.ExceedsHeap(ReceivedCost);
+    public bool ExceedsHeap => HasInput && account.ExceedsHeap(ReceivedCost - input.HeldBytes);
 
     private bool HasInput => _received is { IsWaiting: false };
 

@@ -48,13 +48,17 @@ public sealed class FreeHeapTests
     [Theory]
     [InlineData(192, true)]
     [InlineData(384, false)]
-    public void Only_a_small_heap_refuses_long_input(long heap, bool refuses)
+    public async Task Only_a_small_heap_refuses_long_input(long heap, bool refuses)
     {
         var process = new ProcessMemory(heap * Mebibyte, _ => heap * Mebibyte);
         var input = new RequestMemory(process.CreateBudget(new(), shards: 1)).Input;
         Assert.Equal(refuses, input.Heap is not null);
         Wait.Until(() => input.ExceedsHeap(3 * Mebibyte) == refuses);
-        Assert.False(input.ExceedsHeap(Mebibyte));
+        using var allotment = input.Begin("tenant");
+        Assert.True(await allotment.TryResizeAsync(Mebibyte, default));
+        await Wait.UntilAsync(async () => await allotment.TryResizeAsync(Mebibyte, default)
+            && await allotment.TryResizeAsync(3 * Mebibyte, default) != refuses);
+        Assert.Equal((refuses ? 1 : 3) * Mebibyte, allotment.Bytes);
     }
 
     [Fact]

@@ -220,7 +220,7 @@ internal static class KeyApi
 
     public static async ValueTask HoldAsync(MemoryAccount.Allotment memory, long bytes, CancellationToken cancellationToken)
     {
-        if (bytes > ApiResponse.MaxBody && (!await memory.TryResizeAsync(bytes, cancellationToken) || memory.Account.ExceedsHeap(bytes)))
+        if (bytes > ApiResponse.MaxBody && !await memory.TryResizeAsync(bytes, cancellationToken))
             throw new UnavailableException(UnavailableCause.Overloaded, "The node has no memory for this long value; nothing was changed.");
     }
 }
