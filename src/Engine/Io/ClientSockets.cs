@@ -32,9 +32,6 @@ public sealed class ClientSockets(ContainerMemory container, long limit)
 
     public long ContainerBytes => limit;
 
-    /// <summary>Bytes that all sockets may take even while the container has room, because the heap can take that room during a pause.</summary>
-    public long MaxBytes { get; set; } = long.MaxValue;
-
     public Func<Socket, TcpState?> Inspect { get; init; } = TcpState.Of;
 
     /// <summary>Returns the bytes that are left in the container.</summary>
@@ -61,7 +58,7 @@ public sealed class ClientSockets(ContainerMemory container, long limit)
             return 0;
         lock (_gate)
         {
-            var lacking = Math.Max(ReserveBytes - MeasureRoom(), MaxBytes == long.MaxValue ? 0 : container.MeasureSockets() - MaxBytes);
+            var lacking = ReserveBytes - MeasureRoom();
             // The first call goes on without need, because a full container has no room for the compiler of the rest.
             if (_hasRehearsed && (lacking <= 0 || container.MeasureSockets() <= FewBytes))
                 return 0;

@@ -92,8 +92,6 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
         var bytes = isShared && takesAll ? available : BudgetOf(options, shards);
         var isEmbedded = !options.OwnsProcess && IsMeasured;
         var fitted = isEmbedded && ClientSockets.OfProcess is { } container ? HeapLimit.FitInto(container.ContainerBytes) : null;
-        if (fitted is not null)
-            ClientSockets.OfProcess!.MaxBytes = HeapLimit.SocketBytes;
         return new MemoryBudget(Limit, shards)
         {
             Ceiling = MemoryDefaults.Budget(available, ownsProcess: true),

@@ -9,10 +9,7 @@ namespace RaftKv.Hosting.Settings;
 /// </remarks>
 internal static class HeapLimit
 {
-    /// <summary>The part of the memory outside a lowered heap that is left for sockets.</summary>
-    public const long SocketBytes = 10L << 20;
-
-    /// <summary>Compiled code, the runtime, the smallest pages of a store, the sockets, and the files that the program runs from.</summary>
+    /// <summary>Compiled code, the runtime, the smallest pages of a store, a few sockets, and the files that the program runs from.</summary>
     private const long OutsideBytes = 88L << 20;
 
     private static readonly Lock Gate = new();

@@ -56,18 +56,6 @@ public sealed class ClientSocketsTests : IDisposable
         Assert.Equal(expected, string.Join(' ', _disconnected));
     }
 
-    [SkippableTheory]
-    [InlineData(20, 0)]
-    [InlineData(10, 2)]
-    public void Sockets_stay_within_their_own_limit_although_the_container_has_room(int limit, int expected)
-    {
-        for (var i = 0; i < 4; i++)
-            Connect("stalled", 5 * MiB, idle: 5000);
-        SetFree(100);
-        _sockets.MaxBytes = limit * MiB;
-        Assert.Equal(expected, _sockets.MakeRoom());
-    }
-
     [SkippableFact]
     public void Clients_do_not_pay_for_the_memory_or_the_sockets_of_the_application()
     {
