@@ -146,7 +146,7 @@ public sealed class IndexProperties
         {
             var (condition, values) = ("1", new List<object?>());
             var equal = DrawValues()[..twin.Random.Between(0, index.Places.Length)];
-            var (range, next) = (IndexRange.Of(equal), equal.Length);
+            var (range, next) = (equal is [] ? IndexRange.All : IndexRange.Of(equal), equal.Length);
             foreach (var (property, value) in equal.Index())
                 Require(property, "IS", value);
             if (next < index.Places.Length && index.IsText(next) && twin.Random.Chance(300))
