@@ -10,7 +10,7 @@ using Xunit;
 
 namespace RaftKv.Tests.Unit.State;
 
-/// <summary>Every command of the table, at its largest size, gives the store back after the work of a slice.</summary>
+/// <summary>Every command of the table, at its largest size, gives the store back after the work of a slice, and keeps no long buffer.</summary>
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class SliceSizeTests
 {
@@ -85,6 +85,7 @@ public sealed class SliceSizeTests
         // An attempt may also undo its work.
         run.OnPause = () => Assert.InRange(counted.TakeWork(), 0, run.Slices == 0 ? 2 * turn : turn + CompletionWork);
         Assert.Equal(expected, new CommandResult(run.Run(group, sample)).Status);
+        Assert.Empty(KeptBuffers.Of(group.Machine));
         return (double)counted.TotalWork / turn;
     }
 }

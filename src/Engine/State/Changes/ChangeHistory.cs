@@ -19,8 +19,6 @@ namespace RaftKv.Engine.State.Changes;
 /// </remarks>
 public sealed class ChangeHistory : IDisposable
 {
-    private const int MaxKeptBytes = 1 << 20;
-
     /// <summary>
     /// Maximum size of one entry's changes. Above it, watches are told that the history has a gap: an entry that ends many large
     /// transactions could otherwise need gigabytes.
@@ -200,9 +198,7 @@ public sealed class ChangeHistory : IDisposable
             return;
         _received = null;
         _runs.Clear();
-        if (_open.Length > MaxKeptBytes)
-            _open.Dispose();
-        _open.Clear();
+        _open.ClearAndTrim();
     }
 
     /// <summary>Publishes the changes of the current entry.</summary>

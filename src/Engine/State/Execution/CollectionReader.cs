@@ -230,12 +230,13 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         return place;
     }
 
-    /// <summary>Returns a large buffer to the pool.</summary>
+    /// <summary>Returns large buffers to the pool.</summary>
     public void Trim()
     {
         CloseView();
-        if (_value.Capacity > 1 << 20)
-            _value.Dispose();
+        _value.ClearAndTrim();
+        _record.ClearAndTrim();
+        Runs.Forget();
     }
 
     public void Dispose()

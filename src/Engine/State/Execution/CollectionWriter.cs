@@ -142,8 +142,7 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     public void Trim()
     {
         _changes.Clear();
-        if (_merged.Capacity > 1 << 20)
-            _merged.Dispose();
+        _merged.ClearAndTrim();
     }
 
     public void Dispose()

@@ -251,8 +251,10 @@ internal sealed class CommandContext : IDisposable
     /// <summary>Returns large scratch buffers to the pool.</summary>
     public void Trim()
     {
-        Trim(Scratch);
-        Trim(ValueScratch);
+        Scratch.ClearAndTrim();
+        ValueScratch.ClearAndTrim();
+        Locks.Trim();
+        Prepared.Trim();
         Collection.Trim();
         CollectionWriter.Trim();
     }
@@ -274,10 +276,4 @@ internal sealed class CommandContext : IDisposable
 
     // An estimate has fetched records, and runs without a call of Begin.
     private bool CanUndo() => !MayWrite || Staged.Fetched is not null || !Records.HasIrreversibleChange;
-
-    private static void Trim(PooledBuffer buffer)
-    {
-        if (buffer.Capacity > 256 << 10)
-            buffer.Dispose();
-    }
 }

@@ -291,6 +291,9 @@ internal sealed class LockRecords(CommandContext context, IGroupState state) : I
         _waits.Update(space.Partition, name, [.. LockValue.Read(_value.Span).Waiters.Select(w => w.Owner)], []);
     }
 
+    /// <summary>Returns a large buffer to the pool.</summary>
+    public void Trim() => _value.ClearAndTrim();
+
     public void Dispose()
     {
         _value.Dispose();

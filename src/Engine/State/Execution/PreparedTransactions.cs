@@ -346,6 +346,9 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
             Forget(new VoteId(state.Group, session, number));
     }
 
+    /// <summary>Returns a large buffer to the pool.</summary>
+    public void Trim() => _value.ClearAndTrim();
+
     public void Dispose()
     {
         _key.Dispose();
@@ -475,6 +478,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
             Save(vote, change, write);
         held.RemovalBytes = held.Changes!.Sum(c => (2L * (VoteSize + (2 * sizeof(uint)) + c.Key.Length)) + PreparedChange.Overhead);
         held.IsSaved = true;
+        Trim();
     }
 
     private void Save(VoteId vote, PreparedChange change, WriteRecord write)

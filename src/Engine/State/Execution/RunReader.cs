@@ -74,7 +74,7 @@ internal sealed class RunReader(StagedState state) : IDisposable
     public void Forget()
     {
         _key.Clear();
-        _run.Clear();
+        _run.ClearAndTrim();
         _reach.Clear();
         (Count, _index, _start, IsPlaceholder) = (0, 0, Unknown, false);
     }
