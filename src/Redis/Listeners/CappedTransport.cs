@@ -44,6 +44,8 @@ internal sealed class CappedTransport(IConnectionListenerFactory sockets, IReadO
         {
             while (true)
             {
+                if (ClientSockets.OfProcess is { } clients)
+                    await clients.PauseAsync(capped.Slots.Used);
                 var connection = await listener.AcceptAsync(cancellationToken);
                 var kestrel = connection?.Features.Get<IConnectionSocketFeature>();
                 if (kestrel is not null)

@@ -64,6 +64,18 @@ public sealed class ClientSocketsTests : IDisposable
         Assert.Equal(0, _sockets.MakeRoom());
     }
 
+    [SkippableTheory]
+    [InlineData(23, 20, ClientSockets.FewConnections + 1, true)]
+    [InlineData(24, 20, ClientSockets.FewConnections + 1, false)]
+    [InlineData(23, 20, ClientSockets.FewConnections, false)]
+    [InlineData(0, 6, 1000, false)]
+    public void A_busy_port_pauses_while_sockets_fill_the_container(int free, int ofSockets, int open, bool pauses)
+    {
+        Skip.IfNot(OperatingSystem.IsLinux(), "only Linux has such containers");
+        SetFree(free, ofSockets);
+        Assert.Equal(pauses, _sockets.PauseAsync(open) != Task.CompletedTask);
+    }
+
     [SkippableFact]
     public async Task The_kernel_shows_a_stalled_reader_and_a_reset_drops_its_reply()
     {
@@ -157,7 +169,8 @@ public sealed class ClientSocketsTests : IDisposable
         return (node, client);
     }
 
-    private void SetFree(int mebibytes) => Write("sys/fs/cgroup/memory.stat", $"anon {Limit - ((mebibytes + 20) * MiB)}\nsock {20 * MiB}\n");
+    private void SetFree(int mebibytes, int ofSockets = 20) =>
+        Write("sys/fs/cgroup/memory.stat", $"anon {Limit - ((mebibytes + ofSockets) * MiB)}\nsock {ofSockets * MiB}\n");
 
     private void Write(string path, string text)
     {
