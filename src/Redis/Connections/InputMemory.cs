@@ -13,7 +13,7 @@ internal sealed class InputMemory(MemoryAccount account, RespSession session, Co
     /// <summary>Stands for the tenant of clients without a token, which must not take the share of the default tenant.</summary>
     public const string Strangers = "(strangers)";
 
-    /// <summary>Received bytes, and memory of a pipeline, that need no allotment.</summary>
+    /// <summary>Received bytes, and memory of a pipeline, below which they need no allotment. So a long command waits after one read.</summary>
     private const int FreeInput = 32 << 10, FreePipeline = 96 << 10;
 
     /// <summary>Memory of an argument beside its bytes. A key of MGET becomes a command, which is copied into a batch.</summary>
@@ -39,7 +39,7 @@ internal sealed class InputMemory(MemoryAccount account, RespSession session, Co
 
     private string Tenant => session.NeedsAuthentication ? Strangers : session.Tenant;
 
-    private long ReceivedCost => (session.MultiExec.IsOpen ? session.MultiExec.Bytes : 0) is var queued && input.UnreadBytes + queued > FreeInput
+    private long ReceivedCost => (session.MultiExec.IsOpen ? session.MultiExec.Bytes : 0) is var queued && input.UnreadBytes + queued >= FreeInput
         ? (RequestMemory.InputCopies * (input.ExpectedBytes + queued)) + (ArgumentBytes * input.ParsedArguments) : 0;
 
     private long PipelineCost => (2 * pending.CommandBytes) + (OperationBytes * pending.Count) - FreePipeline;
