@@ -10,7 +10,7 @@ namespace RaftKv.Hosting.Settings;
 internal static class HeapLimit
 {
     /// <summary>Compiled code, the runtime, the smallest pages of a store, a few sockets, and the files that the program runs from.</summary>
-    private const long OutsideBytes = 88L << 20;
+    private const long OutsideBytes = 104L << 20;
 
     private static readonly Lock Gate = new();
     private static (long From, long To)? _fit;

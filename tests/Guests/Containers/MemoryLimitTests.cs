@@ -18,12 +18,12 @@ public sealed class MemoryLimitTests(DockerMachine machine)
     public Task The_kernel_does_not_end_the_server(int mebibytes) => LoadAsync(mebibytes,
         "-e RAFTKV_ELECTION_TIMEOUT_MS=15000 -e RAFTKV_HEARTBEAT_INTERVAL_MS=1000 -e RAFTKV_REQUEST_TIMEOUT_MS=120000 raftkv");
 
-    /// <param name="left">The MiB that the guide leaves to the application and its garbage. Its objects take half of them.</param>
+    /// <param name="objects">MiB of the application's objects: at least half of what the guide leaves to it and its garbage.</param>
     [SkippableTheory]
-    [InlineData(256, 60)]
-    [InlineData(512, 192)]
-    public Task The_kernel_does_not_end_an_embedding_service(int mebibytes, int left) => LoadAsync(mebibytes,
-        $"-v /srv/programs:/srv/programs:ro --entrypoint dotnet raftkv {GuestPrograms.Path} {left / 2} "
+    [InlineData(256, 30)]
+    [InlineData(512, 96)]
+    public Task The_kernel_does_not_end_an_embedding_service(int mebibytes, int objects) => LoadAsync(mebibytes,
+        $"-v /srv/programs:/srv/programs:ro --entrypoint dotnet raftkv {GuestPrograms.Path} {objects} "
         + "--RaftKv:DataDirectory /data --RaftKv:NodeName n1 --RaftKv:Members:n1 127.0.0.1:7001 "
         + "--RaftKv:ElectionTimeout 0:0:15 --RaftKv:HeartbeatInterval 0:0:1 --RaftKv:RequestTimeout 0:2:0");
 
