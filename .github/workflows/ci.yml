@@ -90,7 +90,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [browser, cli, drills, emulators, faults, guests.kubernetes, guests.power, guests.containers, guests.systemd, machines, objects, packages, proxy, redis, releases]
+        part: [browser, cli, drills, emulators, faults, guests.containers, guests.systemd, guests.kubernetes, guests.power, machines, objects, packages, proxy, redis, releases]
     runs-on: ubuntu-24.04
     container:
       image: debian:12
