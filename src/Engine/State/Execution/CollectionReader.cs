@@ -236,6 +236,8 @@ internal sealed class CollectionReader(CommandContext context, StagedState state
         CloseView();
         _value.ClearAndTrim();
         _record.ClearAndTrim();
+        _key.ClearAndTrim();
+        _next.ClearAndTrim();
         Runs.Forget();
     }
 

@@ -143,6 +143,7 @@ internal sealed class CollectionWriter(CommandContext context, CollectionReader 
     {
         _changes.Clear();
         _merged.ClearAndTrim();
+        _key.ClearAndTrim();
     }
 
     public void Dispose()

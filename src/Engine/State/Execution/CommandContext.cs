@@ -253,6 +253,9 @@ internal sealed class CommandContext : IDisposable
     {
         Scratch.ClearAndTrim();
         ValueScratch.ClearAndTrim();
+        KeyScratch.ClearAndTrim();
+        NextKey.ClearAndTrim();
+        Tracker.Trim();
         Locks.Trim();
         Prepared.Trim();
         Collection.Trim();

@@ -12,6 +12,8 @@ internal sealed class KeyTracker(KeyHolds holds)
     /// <summary>Bytes of the keys of the queues that a vote notes. A constant of the format.</summary>
     private const int MaxQueueBytes = 1 << 20;
 
+    private const int KeptEntries = 1024;
+
     private readonly OrderedDictionary<(uint Partition, ulong Hash), UsedQueue> _queues = [];
     private readonly Dictionary<ulong, bool> _keys = [];
     private readonly List<HeldLock> _locks = [];
@@ -58,6 +60,19 @@ internal sealed class KeyTracker(KeyHolds holds)
     }
 
     public void End() => IsActive = false;
+
+    /// <summary>Frees the tables of a large transaction, after its command has ended.</summary>
+    public void Trim()
+    {
+        if (_keys.Count + _locks.Count + _queues.Count <= KeptEntries)
+            return;
+        Begin();
+        End();
+        _keys.TrimExcess();
+        _locks.TrimExcess();
+        _lockHashes.TrimExcess();
+        _queues.TrimExcess();
+    }
 
     /// <summary>Continues after <see cref="End"/>.</summary>
     public void Resume() => IsActive = true;

@@ -291,8 +291,13 @@ internal sealed class LockRecords(CommandContext context, IGroupState state) : I
         _waits.Update(space.Partition, name, [.. LockValue.Read(_value.Span).Waiters.Select(w => w.Owner)], []);
     }
 
-    /// <summary>Returns a large buffer to the pool.</summary>
-    public void Trim() => _value.ClearAndTrim();
+    /// <summary>Returns large buffers to the pool, except that of a lock with many claims.</summary>
+    public void Trim()
+    {
+        _value.ClearAndTrim();
+        if (_cached is null)
+            _cachedBytes.ClearAndTrim();
+    }
 
     public void Dispose()
     {

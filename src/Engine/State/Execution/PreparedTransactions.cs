@@ -346,8 +346,12 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
             Forget(new VoteId(state.Group, session, number));
     }
 
-    /// <summary>Returns a large buffer to the pool.</summary>
-    public void Trim() => _value.ClearAndTrim();
+    /// <summary>Returns large buffers to the pool.</summary>
+    public void Trim()
+    {
+        _key.ClearAndTrim();
+        _value.ClearAndTrim();
+    }
 
     public void Dispose()
     {
@@ -478,7 +482,7 @@ internal sealed class PreparedTransactions(CommandContext context, IGroupState s
             Save(vote, change, write);
         held.RemovalBytes = held.Changes!.Sum(c => (2L * (VoteSize + (2 * sizeof(uint)) + c.Key.Length)) + PreparedChange.Overhead);
         held.IsSaved = true;
-        Trim();
+        _value.ClearAndTrim();
     }
 
     private void Save(VoteId vote, PreparedChange change, WriteRecord write)
