@@ -16,12 +16,9 @@ public sealed class ClientSockets(ContainerMemory container, long limit)
     /// <summary>The sockets can always keep this much, because it is not the cause of a shortage.</summary>
     public const long FewBytes = 6 << 20;
 
-    /// <summary>A port with this many connections accepts another one without a measurement.</summary>
-    public const int FewConnections = 32;
-
     private const int StallMilliseconds = 250;
 
-    private static readonly TimeSpan AcceptPause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan AcceptPause = TimeSpan.FromMilliseconds(100), SlowTime = TimeSpan.FromSeconds(10);
 
     private static readonly Lazy<ClientSockets?> Shared = new(
         static () => new ContainerMemory() is { LimitWithSockets: { } bytes } found ? new(found, bytes) : null, LazyThreadSafetyMode.PublicationOnly);
@@ -32,6 +29,9 @@ public sealed class ClientSockets(ContainerMemory container, long limit)
     private volatile bool _isUsed;
     private bool _hasRehearsed;
 
+    // Timestamp of the latest disconnection; 0 before the first one.
+    private long _disconnectedAt;
+
     /// <summary>Null if the process has no container that counts sockets towards a limit.</summary>
     public static ClientSockets? OfProcess => Shared.Value;
 
@@ -39,17 +39,17 @@ public sealed class ClientSockets(ContainerMemory container, long limit)
 
     public Func<Socket, TcpState?> Inspect { get; init; } = TcpState.Of;
 
-    private bool IsCrowded => MeasureRoom() < ReserveBytes && container.MeasureSockets() > FewBytes;
+    public TimeProvider Clock { get; init; } = Ambient.Time;
 
     /// <summary>Returns the bytes that are left in the container.</summary>
     public long MeasureRoom() => container.MeasureRoom() ?? limit;
 
     /// <summary>
-    /// Delays the next connection of a port while sockets fill the container. Otherwise disconnected clients would return at once, and fill it
-    /// again. The container does not pay for a connection that waits to be accepted.
+    /// Delays the next connection of a port for some time after <see cref="MakeRoom"/> has disconnected clients. Otherwise they would return at
+    /// once, and fill the container again. It does not pay for a connection that waits to be accepted.
     /// </summary>
-    /// <param name="open">Number of the port's connections.</param>
-    public Task PauseAsync(int open) => open > FewConnections && IsCrowded ? Task.Delay(AcceptPause, Ambient.Time) : Task.CompletedTask;
+    public Task PauseAsync() => Volatile.Read(ref _disconnectedAt) is not 0 and var since && Clock.GetElapsedTime(since) < SlowTime
+        ? Task.Delay(AcceptPause, Clock) : Task.CompletedTask;
 
     /// <summary>Takes an accepted socket, and limits its buffers.</summary>
     /// <param name="socket">The socket.</param>
@@ -72,15 +72,17 @@ public sealed class ClientSockets(ContainerMemory container, long limit)
             return 0;
         lock (_gate)
         {
+            var lacking = ReserveBytes - MeasureRoom();
             // The first call goes on without need, because a full container has no room for the compiler of the rest.
-            if (_hasRehearsed && !IsCrowded)
+            if (_hasRehearsed && (lacking <= 0 || container.MeasureSockets() <= FewBytes))
                 return 0;
             _hasRehearsed = true;
-            var lacking = ReserveBytes - MeasureRoom();
             var holders = _clients.Select(entry => (Socket: entry.Key, Disconnect: entry.Value, State: Inspect(entry.Key) ?? default))
                 .Where(one => one.State.IdleMilliseconds >= StallMilliseconds || lacking > ReserveBytes / 2)
                 .OrderByDescending(one => one.State.Bytes * (one.State.IdleMilliseconds + 1)).ToList();
             var (excess, count) = (Math.Min(lacking, holders.Sum(one => one.State.Bytes) - FewBytes), 0);
+            if (excess > 0)
+                Volatile.Write(ref _disconnectedAt, Clock.GetTimestamp());
             for (; excess > 0; excess -= holders[count++].State.Bytes)
                 Reset(holders[count].Socket, holders[count].Disconnect);
             return count;

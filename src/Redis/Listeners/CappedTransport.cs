@@ -13,6 +13,9 @@ internal sealed record CappedEndpoint(EndPoint EndPoint, ConnectionSlots Slots, 
 {
     /// <summary>Accepts the connections; null for Kestrel's sockets.</summary>
     public IConnectionListenerFactory? Transport { get; init; }
+
+    /// <summary>True if new connections must never wait, because a late answer would cost the node a restart.</summary>
+    public bool ServesProbes { get; init; }
 }
 
 /// <summary>
@@ -44,8 +47,8 @@ internal sealed class CappedTransport(IConnectionListenerFactory sockets, IReadO
         {
             while (true)
             {
-                if (ClientSockets.OfProcess is { } clients)
-                    await clients.PauseAsync(capped.Slots.Used);
+                if (!capped.ServesProbes && ClientSockets.OfProcess is { } clients)
+                    await clients.PauseAsync();
                 var connection = await listener.AcceptAsync(cancellationToken);
                 var kestrel = connection?.Features.Get<IConnectionSocketFeature>();
                 if (kestrel is not null)

@@ -50,7 +50,8 @@ internal static partial class ServerHost
         CappedEndpoint[] capped =
         [
             .. RespListeners.Cap(server, endpoints.Resp, endpoints.RespTls),
-            .. new[] { endpoints.Http, endpoints.HttpTls }.OfType<IPEndPoint>().Select(address => new CappedEndpoint(address, httpSlots, NoAnswer)),
+            .. new[] { endpoints.Http, endpoints.HttpTls }.OfType<IPEndPoint>()
+                .Select(address => new CappedEndpoint(address, httpSlots, NoAnswer) { ServesProbes = true }),
         ];
         // The last registration is used first.
         builder.Services.AddSingleton<IConnectionListenerFactory>(services => new CappedTransport(

@@ -5,6 +5,7 @@ using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
 using RaftKv.Hosting.Node;
 using RaftKv.Tests.Harness;
+using RaftKv.Tests.Unit.Server.Http;
 using RaftKv.Tests.Unit.Transport;
 using Xunit;
 
@@ -20,13 +21,14 @@ public sealed class ClientSocketsTests : IDisposable
     private readonly ConcurrentDictionary<Socket, TcpState> _states = [];
     private readonly List<Socket> _all = [];
     private readonly List<string> _disconnected = [];
+    private readonly ManualClock _clock = new();
     private readonly ClientSockets _sockets;
 
     public ClientSocketsTests()
     {
         Write("proc/self/cgroup", "0::/");
         Write("sys/fs/cgroup/memory.max", $"{Limit}");
-        _sockets = new(new(_root), Limit) { Inspect = socket => socket.SafeHandle.IsClosed ? null : _states[socket] };
+        _sockets = new(new(_root), Limit) { Clock = _clock, Inspect = socket => socket.SafeHandle.IsClosed ? null : _states[socket] };
         _listener.Start();
     }
 
@@ -64,16 +66,23 @@ public sealed class ClientSocketsTests : IDisposable
         Assert.Equal(0, _sockets.MakeRoom());
     }
 
-    [SkippableTheory]
-    [InlineData(23, 20, ClientSockets.FewConnections + 1, true)]
-    [InlineData(24, 20, ClientSockets.FewConnections + 1, false)]
-    [InlineData(23, 20, ClientSockets.FewConnections, false)]
-    [InlineData(0, 6, 1000, false)]
-    public void A_busy_port_pauses_while_sockets_fill_the_container(int free, int ofSockets, int open, bool pauses)
+    [SkippableFact]
+    public void Ports_pause_only_for_ten_seconds_after_a_disconnection()
     {
-        Skip.IfNot(OperatingSystem.IsLinux(), "only Linux has such containers");
-        SetFree(free, ofSockets);
-        Assert.Equal(pauses, _sockets.PauseAsync(open) != Task.CompletedTask);
+        Connect("stalled", 6 * MiB, idle: 5000);
+        SetFree(0);
+        _clock.Tick();
+        _sockets.MakeRoom();
+        Assert.True(_sockets.PauseAsync().IsCompleted);
+
+        Connect("stalled", 6 * MiB, idle: 5000);
+        _sockets.MakeRoom();
+        for (var second = 0; second < 9; second++)
+            _clock.Tick();
+        var pause = _sockets.PauseAsync();
+        Assert.False(pause.IsCompleted);
+        _clock.Tick();
+        Assert.True(pause.IsCompleted && _sockets.PauseAsync().IsCompleted);
     }
 
     [SkippableFact]
@@ -169,8 +178,7 @@ public sealed class ClientSocketsTests : IDisposable
         return (node, client);
     }
 
-    private void SetFree(int mebibytes, int ofSockets = 20) =>
-        Write("sys/fs/cgroup/memory.stat", $"anon {Limit - ((mebibytes + ofSockets) * MiB)}\nsock {ofSockets * MiB}\n");
+    private void SetFree(int mebibytes) => Write("sys/fs/cgroup/memory.stat", $"anon {Limit - ((mebibytes + 20) * MiB)}\nsock {20 * MiB}\n");
 
     private void Write(string path, string text)
     {
