@@ -32,7 +32,7 @@ public static class ClientBuffers
     /// <summary>Limits the socket of a port's connection number <paramref name="open"/>.</summary>
     public static void Limit(Socket socket, int open, long containerBytes, int nearMicroseconds = NearMicroseconds)
     {
-        var share = Math.Max(LeastBytes, containerBytes / 64 / Math.Max(1, open));
+        var share = Math.Max(LeastBytes, containerBytes / 256 / Math.Max(1, open));
         try
         {
             // Bytes under way do not count here, so this suits any distance.

@@ -9,8 +9,13 @@ namespace RaftKv.Hosting.Settings;
 /// </remarks>
 internal static class HeapLimit
 {
-    /// <summary>Compiled code, the runtime, the smallest pages of a store, a few sockets, and the files that the program runs from.</summary>
-    private const long OutsideBytes = 104L << 20;
+    /// <summary>
+    /// Compiled code, the runtime, the smallest pages of a store, and sockets. With more, 256 MiB would no longer hold the default budget beside
+    /// the 96 MiB that the guide leaves to an application.
+    /// </summary>
+    private const long OutsideBytes = 96L << 20;
+
+    private static readonly string[] Settings = ["HeapHardLimit", "HeapHardLimitPercent"];
 
     private static readonly Lock Gate = new();
     private static (long From, long To)? _fit;
@@ -25,6 +30,10 @@ internal static class HeapLimit
         }
     }
 
+    /// <summary>True if the application has chosen a limit, which may equal the default.</summary>
+    private static bool IsConfigured => Settings.Any(
+        name => Environment.GetEnvironmentVariable($"DOTNET_GC{name}") is not null || AppContext.GetData($"System.GC.{name}") is not null);
+
     /// <summary>Returns the limit that fits a container; null if the present one fits, or is not the runtime's default.</summary>
     public static long? Choose(long present, long containerBytes) =>
         Math.Abs(present - (containerBytes / 4 * 3)) < 1 << 20 && containerBytes - OutsideBytes < present ? containerBytes - OutsideBytes : null;
@@ -35,7 +44,7 @@ internal static class HeapLimit
         lock (Gate)
         {
             // A program without a compiler needs no more room.
-            if (_fit is not null || !RuntimeFeature.IsDynamicCodeCompiled || Choose(Original, containerBytes) is not { } limit)
+            if (_fit is not null || !RuntimeFeature.IsDynamicCodeCompiled || IsConfigured || Choose(Original, containerBytes) is not { } limit)
                 return _fit?.To;
             try
             {

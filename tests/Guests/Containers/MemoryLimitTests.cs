@@ -18,7 +18,7 @@ public sealed class MemoryLimitTests(DockerMachine machine)
     public Task The_kernel_does_not_end_the_server(int mebibytes) => LoadAsync(mebibytes,
         "-e RAFTKV_ELECTION_TIMEOUT_MS=15000 -e RAFTKV_HEARTBEAT_INTERVAL_MS=1000 -e RAFTKV_REQUEST_TIMEOUT_MS=120000 raftkv");
 
-    /// <param name="objects">MiB of the application's objects: at least half of what the guide leaves to it and its garbage.</param>
+    /// <param name="objects">MiB of the application's objects. The rest of its part in the guide is for garbage, and for the waiting clients.</param>
     [SkippableTheory]
     [InlineData(256, 30)]
     [InlineData(512, 96)]

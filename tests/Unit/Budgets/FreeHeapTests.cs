@@ -38,8 +38,8 @@ public sealed class FreeHeapTests
         Assert.Equal(isFull, new FreeHeap(() => 100, collects => collects ? liveBytes : 200, () => 0).IsFullWithoutGarbage());
 
     [Theory]
-    [InlineData(192, 256, 152L)]
-    [InlineData(240, 320, 216L)]
+    [InlineData(192, 256, 160L)]
+    [InlineData(240, 320, 224L)]
     [InlineData(384, 512, null)]
     [InlineData(200, 256, null)]
     public void Only_the_default_limit_of_the_heap_is_lowered_to_fit_a_small_container(long present, long container, long? expected) =>

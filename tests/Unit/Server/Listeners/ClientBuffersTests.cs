@@ -13,8 +13,8 @@ public class ClientBuffersTests
     /// <param name="input">KiB of the buffer for input; null if the kernel decides.</param>
     /// <param name="unsent">KiB that may wait to be sent.</param>
     [SkippableTheory]
-    [InlineData(256, 2, true, null, 128)]
-    [InlineData(256, 16, true, 256, 128)]
+    [InlineData(2048, 4, true, null, 128)]
+    [InlineData(256, 4, true, 256, 128)]
     [InlineData(256, 400, true, 72, 36)]
     [InlineData(256, 400, false, null, 36)]
     [InlineData(2048, 512, true, 72, 36)]
