@@ -32,7 +32,8 @@ internal sealed class KubernetesGuest : IDisposable
         Skip.If((await Host.TryAsync("sh", "-c", "command -v micromamba")).ExitCode != 0, "Kubernetes is installed with micromamba");
         var programs = (await Host.RunAsync(Host.InRepository(".ci/install-kubernetes"))).Split('\n')[^1];
         string[] disk = ["-drive", $"file={programs}/programs.img,format=raw,if=none,id=k8s,readonly=on", "-device", "virtio-blk-pci,drive=k8s"];
-        return new KubernetesGuest(await Guest.StartAsync(new(name) { MemoryMiB = 4096, Devices = disk }), programs);
+        // The control plane and the probes take most of one emulated processor.
+        return new KubernetesGuest(await Guest.StartAsync(new(name) { MemoryMiB = 4096, Processors = 2, Devices = disk }), programs);
     }
 
     public async Task StartControlPlaneAsync()
