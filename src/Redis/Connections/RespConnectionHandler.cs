@@ -20,6 +20,7 @@ internal sealed class RespConnectionHandler(RespServer server) : ConnectionHandl
         using var resp = new RespConnection(server, connection.Transport, server.PumpOf(client, socket?.Reactor), client) { Socket = socket };
         if (connection.Features.Get<PendingLogins.Login>() is { } login)
             login.LacksToken = () => client.Session.NeedsAuthentication;
+        connection.Features.Get<ResetNotice>()?.SetReceiver(client.Disconnect);
         try
         {
             // Signalled when the host stops. A broken connection is detected by its reads and writes.

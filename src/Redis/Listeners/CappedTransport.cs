@@ -5,6 +5,7 @@ using Microsoft.AspNetCore.Connections.Features;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
 using RaftKv.Hosting.Ports;
+using RaftKv.Redis.Connections;
 
 namespace RaftKv.Redis.Listeners;
 
@@ -13,6 +14,9 @@ internal sealed record CappedEndpoint(EndPoint EndPoint, ConnectionSlots Slots, 
 {
     /// <summary>Accepts the connections; null for Kestrel's sockets.</summary>
     public IConnectionListenerFactory? Transport { get; init; }
+
+    /// <summary>The clients' sockets in the container; null without one.</summary>
+    public ClientSockets? Container { get; init; } = ClientSockets.OfProcess;
 
     /// <summary>True if new connections must never wait, because a late answer would cost the node a restart.</summary>
     public bool ServesProbes { get; init; }
@@ -47,14 +51,14 @@ internal sealed class CappedTransport(IConnectionListenerFactory sockets, IReadO
         {
             while (true)
             {
-                if (!capped.ServesProbes && ClientSockets.OfProcess is { } clients)
+                if (!capped.ServesProbes && capped.Container is { } clients)
                     await clients.PauseAsync();
                 var connection = await listener.AcceptAsync(cancellationToken);
                 var kestrel = connection?.Features.Get<IConnectionSocketFeature>();
                 if (kestrel is not null)
                     ClientKeepAlive.Enable(kestrel.Socket);
                 if ((kestrel?.Socket ?? connection?.Features.Get<ReactorSocket>()?.Socket) is { } socket)
-                    ClientSockets.OfProcess?.Add(socket, capped.Slots.Used + 1, connection!.Abort);
+                    AddToContainer(connection!, socket);
                 if (connection is null || (!DescriptorReserve.IsShort && capped.Slots.TryAcquire()))
                     return connection;
                 await RefuseAsync(connection);
@@ -64,6 +68,19 @@ internal sealed class CappedTransport(IConnectionListenerFactory sockets, IReadO
         public ValueTask UnbindAsync(CancellationToken cancellationToken = default) => listener.UnbindAsync(cancellationToken);
 
         public ValueTask DisposeAsync() => listener.DisposeAsync();
+
+        private void AddToContainer(ConnectionContext connection, Socket socket)
+        {
+            if (capped.Container is not { } clients)
+                return;
+            var notice = new ResetNotice();
+            connection.Features.Set(notice);
+            clients.Add(socket, capped.Slots.Used + 1, () =>
+            {
+                connection.Abort();
+                notice.Send();
+            });
+        }
 
         private async Task RefuseAsync(ConnectionContext connection)
         {
