@@ -10,6 +10,8 @@ namespace RaftKv.Tests.Guests.Containers;
 /// </summary>
 internal static class HeavyLoad
 {
+    private const int MostRoundsOfWriters = 3;
+
     private static readonly RealNode Node = new("n1", "", "", 0, 6379, 8080);
 
     /// <summary>Slow readers are silent for half of it, in which an emulated node can send more than its container holds.</summary>
@@ -32,12 +34,13 @@ internal static class HeavyLoad
         if (building.Refused > 0)
             throw new InvalidOperationException($"data was refused: {building.Errors.First()}");
 
-        await RepeatAsync(ofCopies, Round / 6, tally => tally.Errors.Any(error => error.Contains("OOM", StringComparison.Ordinal)),
+        await RepeatAsync(ofCopies, Round / 6, (tally, _) => tally.Errors.Any(error => error.Contains("OOM", StringComparison.Ordinal)),
             Sending("COPY $key $newKey", sets));
-        await RepeatAsync(ofValues, Round, tally => tally.Done > 0,
+        await RepeatAsync(ofValues, Round, (tally, _) => tally.Done > 0,
             Sending("GET $key", values with { Manner = Manner.Slow }), Sending("get", overHttp with { Manner = Manner.Slow }));
         // The writers come last, because a node still receives their requests after they have left.
-        await RepeatAsync(ofValues, Round / 3, tally => tally.Done > 0, Sending("put", overHttp),
+        // On a slow host, each of them gives up before its turn. So the caller checks afterwards that the node takes a long value.
+        await RepeatAsync(ofValues, Round / 3, (tally, rounds) => tally.Done > 0 || rounds == MostRoundsOfWriters, Sending("put", overHttp),
             Sending("MSET [$anyKey $value]", values), Sending("MSET [$anyKey $value]", values with { Callers = 32, Width = 15, Pipeline = 1 }));
     }
 
@@ -45,10 +48,10 @@ internal static class HeavyLoad
         load with { Requests = [LoadCase.RequestsOf(load.Port).Single(one => ((one as RedisRequest)?.Pattern ?? one.Name) == request)] };
 
     /// <summary>Runs loads side by side. The work ends them, and not the time, so a slow host also fills the node.</summary>
-    private static async Task RepeatAsync(Login login, TimeSpan time, Func<Tally, bool> isEnough, params LoadCase[] loads)
+    private static async Task RepeatAsync(Login login, TimeSpan time, Func<Tally, ulong, bool> isEnough, params LoadCase[] loads)
     {
         var tally = new Tally();
-        for (var round = 0UL; !isEnough(tally); round++)
+        for (var round = 0UL; !isEnough(tally, round); round++)
         {
             // This throws if the node has ended.
             (await RedisCaller.LogInAsync(Node, login)).Dispose();

@@ -18,7 +18,8 @@ internal static class Host
     {
         await RunAsync("flock", "--close", "artifacts/native.lock", "bash", "-ec", """
             dotnet publish src/Server -c Release --artifacts-path artifacts/native -o artifacts/native/published \
-              -p:PublishAot=true -p:StripSymbols=true -p:CopyOutputSymbolsToPublishDirectory=false
+              -p:PublishAot=true -p:StripSymbols=true -p:CopyOutputSymbolsToPublishDirectory=false \
+              -p:EnableSourceControlManagerQueries=false    # otherwise each commit would repeat the long compilation
             cp -auT artifacts/native/published artifacts/native/guests
             """);
         return InRepository("artifacts/native/guests");
