@@ -6,7 +6,7 @@ using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting;
 
-/// <summary>Finds the <see cref="CurrentTenant"/> of a scope: that of its message, or else the one that the resolver names.</summary>
+/// <summary>Finds the <see cref="CurrentTenant"/> of a scope: the one that its creator has given, or else the resolver's.</summary>
 /// <remarks>Invariant: a resolver never leads to the default tenant, and no singleton gets a customer's (<c>TenantResolverTests</c>).</remarks>
 internal sealed class TenantScope
 {
@@ -25,9 +25,27 @@ internal sealed class TenantScope
     public static AsyncServiceScope Create(IServiceProvider services, CurrentTenant tenant)
     {
         var scope = services.CreateAsyncScope();
-        scope.ServiceProvider.GetRequiredService<TenantScope>()._given = tenant;
+        if (scope.ServiceProvider.GetService<TenantScope>() is not { } created)
+        {
+            scope.Dispose();
+            throw new InvalidOperationException("A scope for a tenant needs the service CurrentTenant: call AddTenantResolver.");
+        }
+
+        created._given = tenant;
         return scope;
     }
+
+    /// <summary>Opens a customer's tenant. The name can come from a stranger, so the messages do not quote it.</summary>
+    /// <param name="services">Services of the application.</param>
+    /// <param name="name">Name of the tenant.</param>
+    /// <param name="source">Who has given the name, for the messages.</param>
+    public static CurrentTenant Open(IServiceProvider services, string? name, string source) => name switch
+    {
+        null or "" => throw UnknownTenantException.OfScope($"{source} has named none"),
+        TenantRecord.Default => throw UnknownTenantException.OfScope($"{source} has named the default tenant, which is no customer's"),
+        _ when TenantDirectory.IsName(name) => new() { Name = name, Tenant = Pin(services, name) },
+        _ => throw UnknownTenantException.OfScope($"{source}'s name of the tenant is not 1 to 64 characters of A-Z a-z 0-9 _ . -"),
+    };
 
     private static CurrentTenant Resolve(IServiceProvider scope)
     {
@@ -36,17 +54,10 @@ internal sealed class TenantScope
         // The container checks this only during development.
         if (ReferenceEquals(scope, resolver.Root))
             throw new InvalidOperationException("CurrentTenant needs a scope. A singleton would keep the first customer's tenant for all others.");
-        // The name can come from a stranger, so the messages do not quote it.
-        return resolver.FindName(scope) switch
-        {
-            null or "" => throw UnknownTenantException.OfScope("the resolver has named none"),
-            TenantRecord.Default => throw UnknownTenantException.OfScope("the resolver has named the default tenant, which is no customer's"),
-            var name when TenantDirectory.IsName(name) => new() { Name = name, Tenant = Open(scope, name) },
-            _ => throw UnknownTenantException.OfScope("the resolver's name of the tenant is not 1 to 64 characters of A-Z a-z 0-9 _ . -"),
-        };
+        return Open(scope, resolver.FindName(scope), "the resolver");
     }
 
-    private static Tenant Open(IServiceProvider scope, string name)
+    private static Tenant Pin(IServiceProvider scope, string name)
     {
         var client = scope.GetRequiredService<TenantDirectory>().Open(name).Client;
         // Nodes limit the look-ups of a client that has logged in as a tenant. Its token opens no later tenant anyway.

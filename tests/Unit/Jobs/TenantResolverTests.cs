@@ -65,6 +65,18 @@ public sealed class TenantResolverTests : IAsyncLifetime
     }
 
     [ApiFact]
+    public async Task A_scope_for_a_tenant_ignores_the_resolver_and_never_reaches_the_default_tenant()
+    {
+        var (_, b) = (await Tenants.CreateAsync("a"), await Tenants.CreateAsync("b"));
+        _customer = "a";
+        await using (var scope = _host.Services.CreateTenantScope("b"))
+            await scope.ServiceProvider.GetRequiredService<CurrentTenant>().Tenant.PutAsync("key", "of b");
+        Assert.Equal("of b", (await b.GetAsync("key"))?.Text);
+        foreach (var name in new[] { "", "default", "a/b" })
+            Assert.Throws<UnknownTenantException>(() => _host.Services.CreateTenantScope(name));
+    }
+
+    [ApiFact]
     public async Task A_missing_customer_reaches_no_tenant()
     {
         foreach (var name in new[] { null, "", "default", "a/b", new string('a', 65) })
