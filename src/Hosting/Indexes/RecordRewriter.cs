@@ -85,15 +85,12 @@ internal sealed class RecordRewriter(RecordStore store, CancellationToken cancel
     private async Task<int> ConvertAsync(TenantTransaction transaction, IndexStep step, RecordConversion convert)
     {
         var changes = step.Keys.Zip(await transaction.GetPlainAsync(step.Keys).ConfigureAwait(false)).Where(pair => pair.Second is not null)
-            .Select(pair => (Key: pair.First.ToArray(), Old: pair.Second!.Value.Value, New: convert(new(pair.First, pair.Second.Value))))
+            .Select(pair => (Key: pair.First, Old: pair.Second!.Value.Value, New: convert(new(pair.First, pair.Second.Value))))
             .Where(change => !change.New.Span.SequenceEqual(change.Old.Span)).ToList();
-        // One request fetches the unique entries that the writes read.
-        var unique = Array.FindAll(step.Stored.Indexes, index => index.Unique);
-        await transaction.GetManyAsync(changes
-            .SelectMany(change => store.Keys.EntryKeys(unique, change.Key, change.Old).Concat(store.Keys.EntryKeys(unique, change.Key, change.New)))
-            .Select(entry => new ReadOnlyMemory<byte>(entry.Key))).ConfigureAwait(false);
+        var versions = changes.SelectMany(change => new[] { (change.Key, change.Old), (change.Key, change.New) });
+        await store.FetchUniqueEntriesAsync(transaction, step.Stored, versions).ConfigureAwait(false);
         foreach (var (key, _, value) in changes)
-            await store.WriteAsync(transaction, key, value, Options, isRewrite: true).ConfigureAwait(false);
+            await store.WriteAsync(transaction, key.ToArray(), value, Options, isRewrite: true).ConfigureAwait(false);
         return changes.Count;
     }
 }

@@ -48,6 +48,15 @@ public sealed partial class RecordSet<T>
     public ValueTask<bool> DeleteAsync(string key, RequestOptions options = default, CancellationToken cancellationToken = default) =>
         WriteAsync(_store.Keys.RecordKey(key), null, new WriteOptions { Condition = WriteCondition.IfPresent }, options, cancellationToken);
 
+    /// <summary>Removes the records in a range of keys with their entries. Subscriptions deliver each removal.</summary>
+    /// <remarks>
+    /// The call takes many transactions. Each record that exists at its start is removed, and one that is created meanwhile may stay. A failure
+    /// or a cancellation undoes no step, and the same call removes the rest.
+    /// </remarks>
+    /// <returns>The number of removed records. It lacks those of a step whose answer was lost.</returns>
+    public Task<long> DeleteRangeAsync(KeyRange keys, CancellationToken cancellationToken = default) =>
+        PartialEffect.MarkFailureAsync(_store.Pin().DeleteRangeAsync(_type.RangeOf(keys), cancellationToken));
+
     /// <summary>Returns the same records as part of a transaction.</summary>
     /// <exception cref="ArgumentException">The transaction belongs to another tenant.</exception>
     public TransactionRecords<T> In(TenantTransaction transaction)

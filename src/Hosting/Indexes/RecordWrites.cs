@@ -80,6 +80,37 @@ internal static class RecordWrites
             && await store.WriteAsync(transaction, key, value, options).ConfigureAwait(false);
     }
 
+    /// <summary>Removes the records of a range in steps, and returns their number.</summary>
+    public static async Task<long> DeleteRangeAsync(this RecordStore store, KeyRange range, CancellationToken cancellationToken)
+    {
+        var total = 0L;
+        var steps = new IndexSteps(store, cancellationToken) { VisitsChangedKeys = true };
+        await steps.WalkAsync(range, DeleteAsync, count => total += count).ConfigureAwait(false);
+        return total;
+
+        async Task<int> DeleteAsync(TenantTransaction transaction, IndexStep step)
+        {
+            var found = step.Keys.Zip(await transaction.GetPlainAsync(step.Keys).ConfigureAwait(false))
+                .Where(static pair => pair.Second is not null).Select(static pair => (Key: pair.First, pair.Second!.Value.Value)).ToList();
+            await store.FetchUniqueEntriesAsync(transaction, step.Stored, found).ConfigureAwait(false);
+            foreach (var (key, _) in found)
+                await store.WriteAsync(transaction, key.ToArray(), null, default).ConfigureAwait(false);
+            return found.Count;
+        }
+    }
+
+    /// <summary>Fetches with one request the unique entries that the writes of many records will read.</summary>
+    public static async ValueTask FetchUniqueEntriesAsync(
+        this RecordStore store,
+        TenantTransaction transaction,
+        StoredIndexes stored,
+        IEnumerable<(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Value)> records)
+    {
+        var unique = Array.FindAll(stored.Indexes, static index => index.Unique);
+        var entries = records.SelectMany(record => store.Keys.EntryKeys(unique, record.Key, record.Value));
+        await transaction.GetManyAsync(entries.Select(static entry => new ReadOnlyMemory<byte>(entry.Key))).ConfigureAwait(false);
+    }
+
     /// <summary>Adds a put that no quota of keys or bytes refuses. It precedes the other writes, and the transaction does not read it.</summary>
     public static void PutBeyondQuota(this RecordStore store, TenantTransaction transaction, byte[] key, byte[] value)
     {

@@ -32,8 +32,11 @@ public class ReceiverContractTests
             if (!receiver.IsAway && random.Next(4) == 0)
                 late.Add(batch);
         };
-        for (var generation = 0; generation < 4; generation++)
+        for (var generation = 0; generation <= 4; generation++)
         {
+            // Each failure begins a new turn, and each resend repairs the copy. So the search ends without either.
+            var isCalm = generation == 4;
+            refuses = !isCalm;
             await receiver.StopAsync();
             foreach (var own in new[] { generation / 2, (generation + 1) / 2 })
                 receiver.Subscribe(t.Node.Tenants, new() { MaxBatchSize = 8, MaxRetryDelay = TimeSpan.FromSeconds(2), Generation = own });
@@ -41,7 +44,9 @@ public class ReceiverContractTests
             {
                 var key = $"{random.Next(random.Next(2) == 0 ? 4 : 80)}";
                 await (random.Next(4) == 0 ? t.People.DeleteAsync(key) : t.People.PutAsync(key, new Person(null, random.Next(-20, 100))));
-                receiver.IsAway = random.Next(receiver.IsAway ? 10 : 40) == 0 != receiver.IsAway;
+                if (random.Next(50) == 0)
+                    await t.People.DeleteRangeAsync(KeyRange.Prefix(key[..1]));
+                receiver.IsAway = !isCalm && random.Next(receiver.IsAway ? 10 : 40) == 0 != receiver.IsAway;
                 if (late.Count > 3)
                     StoreLate();
             }
@@ -53,7 +58,6 @@ public class ReceiverContractTests
                 await t.Node.RestoreAsync(backup, new() { Tenants = [Acme], Replace = true });
         }
 
-        (refuses, receiver.IsAway) = (false, false);
         await receiver.AssertEqualAsync(t.Tenant);
         while (late.Count > 0)
             StoreLate();
@@ -66,6 +70,27 @@ public class ReceiverContractTests
             receiver.Store(late[place]);
             late.RemoveAt(place);
         }
+    }
+
+    [Theory]
+    [InlineData(1, false)]
+    [InlineData(4, true)]
+    public async Task A_deleted_range_leaves_the_indexes_and_the_receiver_without_a_resend(int partitions, bool isRemote)
+    {
+        await using var t = await IndexedTenant.StartAsync(partitions, records: 300);
+        await t.Tenant.PutAsync("q", "no record");
+        await using var receiver = await Receiver.SubscribeAsync(t);
+        var people = isRemote ? t.Remote : t.People;
+
+        Assert.Equal(100, await people.DeleteRangeAsync(KeyRange.Prefix("1")));
+        Assert.True(await people.VerifyIndexesAsync() is { IsConsistent: true, Records: 200 });
+        await people.PutAsync("heir", new Person("150@x"));
+        await receiver.AssertEqualAsync(t.Tenant);
+
+        Assert.Equal(201, await people.DeleteRangeAsync(KeyRange.All));
+        await receiver.AssertEqualAsync(t.Tenant);
+        Assert.True(await people.VerifyIndexesAsync() is { IsConsistent: true, Records: 0 });
+        Assert.Equal((1, "no record"), (receiver.Resends, (await t.Tenant.GetAsync("q"))?.Text));
     }
 
     [Fact]
