@@ -1,11 +1,17 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
+using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Options;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
 using RaftKv.Hosting.Node;
+using RaftKv.Redis.Connections;
+using RaftKv.Redis.Listeners;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Http;
+using RaftKv.Tests.Unit.Server.Resp;
 using RaftKv.Tests.Unit.Transport;
 using Xunit;
 
@@ -100,6 +106,32 @@ public sealed class ClientSocketsTests : IDisposable
         Assert.Null(TcpState.Of(node));
         using var reply = new NetworkStream(client);
         Assert.Throws<IOException>(() => reply.CopyTo(Stream.Null));
+    }
+
+    [SkippableFact]
+    public async Task A_Redis_connection_that_waits_for_memory_ends_at_its_reset()
+    {
+        Skip.IfNot(OperatingSystem.IsLinux(), "only Linux has such containers");
+        using var node = new RespFixture { InputLimit = MiB };
+        var input = node.Server.Context.Memory.Input;
+        using var held = input.Begin("default");
+        Assert.True(held.TryGrow(2 * MiB));
+        var sockets = new ClientSockets(new(_root), Limit) { Inspect = static _ => new TcpState(7 * MiB, 5000, 0, 0) };
+        var port = new CappedEndpoint(new IPEndPoint(IPAddress.Loopback, 0), node.Server.Slots, []) { Container = sockets };
+        var transport = new SocketTransportFactory(Options.Create(new SocketTransportOptions()), NullLoggerFactory.Instance);
+        await using var listener = await new CappedTransport(transport, [port]).BindAsync(port.EndPoint);
+        using var client = new TcpClient();
+        await client.ConnectAsync((IPEndPoint)listener.EndPoint);
+        await using var connection = await listener.AcceptAsync();
+        var serving = new RespConnectionHandler(node.Server).OnConnectedAsync(connection!);
+        await client.GetStream().WriteAsync((byte[])[.. "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$900000\r\n"u8, .. new byte[40_000]]);
+        await Wait.UntilAsync(() => input.IsContended);
+
+        SetFree(0);
+        Assert.Equal(1, sockets.MakeRoom());
+
+        await serving.WithPatience();
+        Assert.False(input.IsContended);
     }
 
     [SkippableFact]
