@@ -54,8 +54,9 @@ public sealed partial class RecordSet<T>
     /// or a cancellation undoes no step, and the same call removes the rest.
     /// </remarks>
     /// <returns>The number of removed records. It lacks those of a step whose answer was lost.</returns>
+    /// <exception cref="PartialDeleteException">A step has failed, and records may have been removed.</exception>
     public Task<long> DeleteRangeAsync(KeyRange keys, CancellationToken cancellationToken = default) =>
-        PartialEffect.MarkFailureAsync(_store.Pin().DeleteRangeAsync(_type.RangeOf(keys), cancellationToken));
+        _store.Pin().DeleteRangeAsync(_type.RangeOf(keys), cancellationToken);
 
     /// <summary>Returns the same records as part of a transaction.</summary>
     /// <exception cref="ArgumentException">The transaction belongs to another tenant.</exception>

@@ -83,10 +83,18 @@ internal static class RecordWrites
     /// <summary>Removes the records of a range in steps, and returns their number.</summary>
     public static async Task<long> DeleteRangeAsync(this RecordStore store, KeyRange range, CancellationToken cancellationToken)
     {
-        var total = 0L;
+        var (total, hasBegun) = (0L, false);
         var steps = new IndexSteps(store, cancellationToken) { VisitsChangedKeys = true };
-        await steps.WalkAsync(range, DeleteAsync, count => total += count).ConfigureAwait(false);
-        return total;
+        try
+        {
+            await steps.WalkAsync(range, DeleteAsync, count => total += count).ConfigureAwait(false);
+            return total;
+        }
+        // A step is repeated after an unknown outcome, so even the failure of the first one can follow a removal.
+        catch (Exception e) when (hasBegun && e is not OperationCanceledException)
+        {
+            throw new PartialDeleteException(total, e);
+        }
 
         async Task<int> DeleteAsync(TenantTransaction transaction, IndexStep step)
         {
@@ -95,6 +103,7 @@ internal static class RecordWrites
             await store.FetchUniqueEntriesAsync(transaction, step.Stored, found).ConfigureAwait(false);
             foreach (var (key, _) in found)
                 await store.WriteAsync(transaction, key.ToArray(), null, default).ConfigureAwait(false);
+            hasBegun |= found.Count > 0;
             return found.Count;
         }
     }

@@ -94,6 +94,17 @@ public class ReceiverContractTests
     }
 
     [Fact]
+    public async Task A_deletion_of_a_range_that_fails_at_a_later_step_says_so()
+    {
+        await using var t = await IndexedTenant.StartAsync(records: 300);
+        var deletion = t.People.DeleteRangeAsync(KeyRange.All);
+        await Wait.UntilAsync(async () => await t.People.GetAsync("020") is null);
+        await t.Tenant.PutAsync("~indexes/p/", "overwritten");
+        var failure = await Assert.ThrowsAsync<PartialDeleteException>(() => deletion);
+        Assert.Equal(300 - await t.People.CountAsync(KeyRange.All), failure.Deleted);
+    }
+
+    [Fact]
     public async Task A_request_that_arrives_after_its_repetition_and_the_next_batch_is_ignored()
     {
         await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
