@@ -16,6 +16,9 @@ public sealed class ClientSockets(ContainerMemory container, long limit)
     /// <summary>The sockets can always keep this much, because it is not the cause of a shortage.</summary>
     public const long FewBytes = 6 << 20;
 
+    /// <summary>A port with this many connections is not the cause of a shortage, and never pauses.</summary>
+    public const int FewConnections = 32;
+
     private const int StallMilliseconds = 250;
 
     private static readonly TimeSpan AcceptPause = TimeSpan.FromMilliseconds(100), SlowTime = TimeSpan.FromSeconds(10);
@@ -48,8 +51,10 @@ public sealed class ClientSockets(ContainerMemory container, long limit)
     /// Delays the next connection of a port for some time after <see cref="MakeRoom"/> has disconnected clients. Otherwise they would return at
     /// once, and fill the container again. It does not pay for a connection that waits to be accepted.
     /// </summary>
-    public Task PauseAsync() => Volatile.Read(ref _disconnectedAt) is not 0 and var since && Clock.GetElapsedTime(since) < SlowTime
-        ? Task.Delay(AcceptPause, Clock) : Task.CompletedTask;
+    /// <param name="open">Number of the port's connections.</param>
+    public Task PauseAsync(int open) =>
+        open > FewConnections && Volatile.Read(ref _disconnectedAt) is not 0 and var since && Clock.GetElapsedTime(since) < SlowTime
+            ? Task.Delay(AcceptPause, Clock) : Task.CompletedTask;
 
     /// <summary>Takes an accepted socket, and limits its buffers.</summary>
     /// <param name="socket">The socket.</param>

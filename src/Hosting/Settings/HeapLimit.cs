@@ -31,8 +31,8 @@ internal static class HeapLimit
     }
 
     /// <summary>True if the application has chosen a limit, which may equal the default.</summary>
-    private static bool IsConfigured => Settings.Any(
-        name => Environment.GetEnvironmentVariable($"DOTNET_GC{name}") is not null || AppContext.GetData($"System.GC.{name}") is not null);
+    private static bool IsConfigured =>
+        Settings.Any(name => IsSet(Environment.GetEnvironmentVariable($"DOTNET_GC{name}")) || IsSet(AppContext.GetData($"System.GC.{name}")));
 
     /// <summary>Returns the limit that fits a container; null if the present one fits, or is not the runtime's default.</summary>
     public static long? Choose(long present, long containerBytes) =>
@@ -62,4 +62,7 @@ internal static class HeapLimit
             return _fit?.To;
         }
     }
+
+    /// <summary>The runtime ignores a setting that is empty or zero.</summary>
+    private static bool IsSet(object? setting) => $"{setting}".AsSpan().ContainsAnyExcept('0', 'x');
 }

@@ -52,7 +52,7 @@ internal sealed class CappedTransport(IConnectionListenerFactory sockets, IReadO
             while (true)
             {
                 if (!capped.ServesProbes && capped.Container is { } clients)
-                    await clients.PauseAsync();
+                    await clients.PauseAsync(capped.Slots.Used);
                 var connection = await listener.AcceptAsync(cancellationToken);
                 var kestrel = connection?.Features.Get<IConnectionSocketFeature>();
                 if (kestrel is not null)

@@ -97,7 +97,7 @@ internal sealed class PortListener : IDisposable
             try
             {
                 if (ClientSockets.OfProcess is { } clients)
-                    await clients.PauseAsync().ConfigureAwait(false);
+                    await clients.PauseAsync(_slots.Used).ConfigureAwait(false);
                 var socket = await _socket.AcceptAsync().ConfigureAwait(false);
                 if (_slots.TryAcquire())
                     _ = ServeAsync(socket);

@@ -73,22 +73,23 @@ public sealed class ClientSocketsTests : IDisposable
     }
 
     [SkippableFact]
-    public void Ports_pause_only_for_ten_seconds_after_a_disconnection()
+    public void Busy_ports_pause_only_for_ten_seconds_after_a_disconnection()
     {
         Connect("stalled", 6 * MiB, idle: 5000);
         SetFree(0);
         _clock.Tick();
         _sockets.MakeRoom();
-        Assert.True(_sockets.PauseAsync().IsCompleted);
+        Assert.True(_sockets.PauseAsync(open: 33).IsCompleted);
 
         Connect("stalled", 6 * MiB, idle: 5000);
         _sockets.MakeRoom();
         for (var second = 0; second < 9; second++)
             _clock.Tick();
-        var pause = _sockets.PauseAsync();
+        var pause = _sockets.PauseAsync(open: 33);
         Assert.False(pause.IsCompleted);
+        Assert.True(_sockets.PauseAsync(open: 32).IsCompleted);
         _clock.Tick();
-        Assert.True(pause.IsCompleted && _sockets.PauseAsync().IsCompleted);
+        Assert.True(pause.IsCompleted && _sockets.PauseAsync(open: 33).IsCompleted);
     }
 
     [SkippableFact]
