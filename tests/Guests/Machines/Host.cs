@@ -13,16 +13,14 @@ internal static class Host
 
     private static readonly Lazy<Task<string>> BuiltImage = new(() => RunAsync(InRepository(".ci/install-guests")));
 
-    /// <summary>Two pieces can run at once. The second one waits for the lock, and leaves the files alone that the first one reads.</summary>
     private static readonly Lazy<Task<string>> PublishedNative = new(async () =>
     {
-        await RunAsync("flock", "--close", "artifacts/native.lock", "bash", "-ec", """
-            dotnet publish src/Server -c Release --artifacts-path artifacts/native -o artifacts/native/published \
-              -p:PublishAot=true -p:StripSymbols=true -p:CopyOutputSymbolsToPublishDirectory=false \
-              -p:EnableSourceControlManagerQueries=false    # otherwise each commit would repeat the long compilation
-            cp -auT artifacts/native/published artifacts/native/guests
+        // With the commit in the version, each commit would repeat the long compilation.
+        await RunAsync("bash", "-ec", """
+            dotnet publish src/Server -c Release --artifacts-path artifacts/native -o artifacts/native/published -p:PublishAot=true \
+              -p:StripSymbols=true -p:CopyOutputSymbolsToPublishDirectory=false -p:EnableSourceControlManagerQueries=false
             """);
-        return InRepository("artifacts/native/guests");
+        return InRepository("artifacts/native/published");
     });
 
     /// <summary>Folder of the server under test.</summary>
