@@ -1,4 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
+using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting;
 
