@@ -7,6 +7,7 @@ using RaftKv.Hosting.Collections;
 using RaftKv.Hosting.Jobs;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting;
 
@@ -94,11 +95,77 @@ public static class RaftKvJobServiceCollectionExtensions
         AddCandidate(services, key, options, singleton =>
         {
             var queue = singleton.Tenant.Queue(singleton.Name, queueOptions);
-            var planner = new SchedulePlanner(singleton, schedule, queue, DateTimeOffset.FromUnixTimeMilliseconds(singleton.Tenant.Client.WallNow));
-            return scope => new ScheduleWorker(planner, queue, scope.GetRequiredService<Leadership>(), singleton.Scopes, handler);
+            var planner = CreatePlanner(singleton, schedule, queue);
+            return scope => new ScheduleWorker(stop =>
+                [planner.RunAsync(scope.GetRequiredService<Leadership>(), stop), queue.ProcessAsync(HandleAsync, concurrency: 1, stop)]);
+
+            async Task HandleAsync(QueueMessage<string> message, CancellationToken stop)
+            {
+                var scope = singleton.Scopes.CreateAsyncScope();
+                await using (scope.ConfigureAwait(false))
+                    await handler(new ScheduledRun(message, planner.ReadMessage(message.Value)), scope.ServiceProvider, stop).ConfigureAwait(false);
+            }
         });
         return services;
     }
+
+    /// <summary>Calls a handler for each present and future tenant at the times of a cron expression, on one instance.</summary>
+    /// <remarks>
+    /// <para>The times are those of <see cref="AddRaftKvSchedule"/>. Each run is a message in the queue <c>schedule:name</c> of its tenant, with
+    /// its own attempts and dead letters. Runs of one tenant do not overlap, unless a handler outlasts its lock.</para>
+    /// <para>The default tenant and the tenant of the lock get no runs. A rollback of one tenant does not repeat the runs that it has undone.</para>
+    /// </remarks>
+    /// <param name="services">Services of the application.</param>
+    /// <param name="name">Name of the schedule, 1 to 300 characters without braces.</param>
+    /// <param name="cron">See <see cref="AddRaftKvSchedule"/>.</param>
+    /// <param name="timeZone">Id of a time zone, such as <c>Europe/Berlin</c> or <c>UTC</c>. It applies to all tenants.</param>
+    /// <param name="handler">Does a run, with the services of a new scope whose <see cref="CurrentTenant"/> is the tenant of the run.
+    /// <see cref="ScheduledRun.Complete"/> takes a transaction of that tenant.</param>
+    /// <param name="options">Lock time, and the tenant of the lock.</param>
+    /// <param name="workerOptions">Number of tenants that run at a time, attempts of a run, and the tenants to leave out.
+    /// <see cref="WorkerPoolOptions.ConcurrencyPerTenant"/> has no effect.</param>
+    /// <exception cref="ArgumentException">The name is not allowed or taken, the zone is unknown, or the expression is wrong or never occurs.
+    /// </exception>
+    /// <exception cref="InvalidOperationException">At the start of the application: the node or the tenant is not registered.</exception>
+    public static IServiceCollection AddRaftKvTenantSchedule(
+        this IServiceCollection services,
+        string name,
+        string cron,
+        string timeZone,
+        Func<ScheduledRun, IServiceProvider, CancellationToken, Task> handler,
+        SingletonOptions? options = null,
+        WorkerPoolOptions? workerOptions = null)
+    {
+        ArgumentNullException.ThrowIfNull(services);
+        ArgumentNullException.ThrowIfNull(handler);
+        var key = new Registration($"schedule:{CheckName(name)}", TenantOf(options), IsInAllTenants: true);
+        var schedule = ParseSchedule(cron, timeZone);
+        AddCandidate(services, key, options, singleton =>
+        {
+            // Only crashes use the attempts of an occurrence. The application's limit of attempts must not cost all tenants their run.
+            var occurrences = singleton.Tenant.Queue(singleton.Name, new QueueOptions { LeaseTime = singleton.LockTime });
+            var planner = CreatePlanner(singleton, schedule, occurrences);
+            return term =>
+            {
+                var runs = new TenantSchedule(singleton, planner, term.GetRequiredService<TenantDirectory>(), workerOptions ?? new());
+                var leadership = term.GetRequiredService<Leadership>();
+                return new ScheduleWorker(stop =>
+                    [planner.RunAsync(leadership, stop), runs.DistributeAsync(occurrences, stop), runs.ProcessAsync(HandleAsync, stop)]);
+
+                async Task HandleAsync(ScheduledRun run, CurrentTenant tenant, CancellationToken stop)
+                {
+                    var scope = TenantScope.Create(term, tenant);
+                    await using (scope.ConfigureAwait(false))
+                        await handler(run, scope.ServiceProvider, stop).ConfigureAwait(false);
+                }
+            };
+        });
+        TenantScope.Register(services, resolve: null);
+        return services;
+    }
+
+    private static SchedulePlanner CreatePlanner(Singleton singleton, CronSchedule schedule, TenantQueue<string> queue) =>
+        new(singleton, schedule, queue, DateTimeOffset.FromUnixTimeMilliseconds(singleton.Tenant.Client.WallNow));
 
     /// <summary>Registers the election. <paramref name="prepare"/> runs once in each host, and returns the factory of the service.</summary>
     private static void AddCandidate(
@@ -107,7 +174,7 @@ public static class RaftKvJobServiceCollectionExtensions
         SingletonOptions? options,
         Func<Singleton, Func<IServiceProvider, IHostedService>> prepare)
     {
-        if (services.Any(s => key.Equals(s.ServiceKey)))
+        if (services.Any(s => s.ServiceKey is Registration other && key.Overlaps(other)))
             throw new ArgumentException($"The name '{key.Name}' belongs to another singleton or schedule of this tenant.");
         services.AddKeyedSingleton(key, key);
         ScopedLeadership.Register(services);
@@ -153,5 +220,9 @@ public static class RaftKvJobServiceCollectionExtensions
     }
 
     /// <summary>Key of the services of one election. The tenant is null for the default one.</summary>
-    private sealed record Registration(string Name, string? Tenant);
+    private sealed record Registration(string Name, string? Tenant, bool IsInAllTenants = false)
+    {
+        /// <summary>True if both would use the same keys in some tenant.</summary>
+        public bool Overlaps(Registration other) => Name == other.Name && (Tenant == other.Tenant || IsInAllTenants || other.IsInAllTenants);
+    }
 }

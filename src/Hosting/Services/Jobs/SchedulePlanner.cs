@@ -90,6 +90,28 @@ internal sealed class SchedulePlanner(Singleton singleton, CronSchedule cron, Te
         }
     }
 
+    /// <summary>Plans an occurrence in another tenant, unless that tenant already has it. Thread-safe.</summary>
+    /// <returns>True if the tenant skips the run, because an earlier one still waits in a queue that is not paused.</returns>
+    public async Task<bool> PlanInTenantAsync(Tenant tenant, DateTimeOffset due, CancellationToken stop)
+    {
+        var target = tenant.Queue(singleton.Name);
+        var isSkipped = await tenant.TransactAsync(PlanOnceAsync, cancellationToken: stop).ConfigureAwait(false);
+        return isSkipped && !await target.Stored.Pause.BlocksTakesAsync(stop).ConfigureAwait(false);
+
+        async Task<bool> PlanOnceAsync(TenantTransaction transaction)
+        {
+            var stored = (await transaction.GetAsync(_key).ConfigureAwait(false))?.Text;
+            if (stored is not null && ParseTime(stored.Split('\n')[0]) is { } planned && (planned == due || IsSuperseded(due, planned)))
+                return false;
+            var isAdded = await TryEnqueueAsync(transaction, target, due).ConfigureAwait(false);
+            StorePlanned(transaction, due, stored);
+            return !isAdded;
+        }
+    }
+
+    /// <summary>True if another occurrence is later, unless it comes from clocks that were far ahead. Thread-safe.</summary>
+    public bool IsSuperseded(DateTimeOffset due, DateTimeOffset other) => other > due && other - Now <= LongestSetback;
+
     private static DateTimeOffset? ParseTime(string text) =>
         DateTimeOffset.TryParseExact(text, TimeFormat, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var time)
         && time.Year is > 1 and < 9900 ? time : null;
@@ -120,21 +142,29 @@ internal sealed class SchedulePlanner(Singleton singleton, CronSchedule cron, Te
             (planned, setBackFrom) = (now - Time.GetElapsedTime(_setBackAt!.Value), planned);
         if (cron.LastBetween(planned, now) is { } due)
         {
-            isSkipped = await queue.CountAsync().ConfigureAwait(false) < MaxRunsBeyondQuota
-                && await queue.DeadLetters.CountAsync().ConfigureAwait(false) < MaxDeadLettersBeyondQuota
-                ? !await queue.EnqueueBeyondQuotaAsync(transaction, Format(due), MessageId).ConfigureAwait(false)
-                : !await queue.In(transaction).EnqueueAsync(Format(due), new EnqueueOptions { Id = MessageId }).ConfigureAwait(false);
+            isSkipped = !await TryEnqueueAsync(transaction, queue, due).ConfigureAwait(false);
             planned = due;
         }
 
-        if ($"{Format(planned)}\n{cron.Expression}\n{cron.Zone.Id}" is var state && state != stored)
-        {
-            var put = CollectionCommands.Encode(into => PutCommand.Encode(into, _key, Encoding.UTF8.GetBytes(state)));
-            singleton.Tenant.Client.WaiveQuota(put, CommandKind.PutBeyondQuota);
-            transaction.AddQueueCommand(_key, put, identity: null);
-        }
-
+        StorePlanned(transaction, planned, stored);
         return (planned, setBackFrom, isSkipped);
+    }
+
+    /// <summary>Adds the message of an occurrence. Returns false if an earlier one still waits.</summary>
+    private async Task<bool> TryEnqueueAsync(TenantTransaction transaction, TenantQueue<string> target, DateTimeOffset due) =>
+        await target.CountAsync().ConfigureAwait(false) < MaxRunsBeyondQuota
+        && await target.DeadLetters.CountAsync().ConfigureAwait(false) < MaxDeadLettersBeyondQuota
+            ? await target.EnqueueBeyondQuotaAsync(transaction, Format(due), MessageId).ConfigureAwait(false)
+            : await target.In(transaction).EnqueueAsync(Format(due), new EnqueueOptions { Id = MessageId }).ConfigureAwait(false);
+
+    private void StorePlanned(TenantTransaction transaction, DateTimeOffset planned, string? stored)
+    {
+        var state = $"{Format(planned)}\n{cron.Expression}\n{cron.Zone.Id}";
+        if (state == stored)
+            return;
+        var put = CollectionCommands.Encode(into => PutCommand.Encode(into, _key, Encoding.UTF8.GetBytes(state)));
+        singleton.Tenant.Client.WaiveQuota(put, CommandKind.PutBeyondQuota);
+        transaction.AddQueueCommand(_key, put, identity: null);
     }
 
     /// <summary>A new expression counts from the start of this instance, a changed one from its leadership unless a run was missed.</summary>

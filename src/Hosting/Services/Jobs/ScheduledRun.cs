@@ -24,6 +24,6 @@ public sealed class ScheduledRun
     /// Ends the run together with the writes of a transaction, so that they count exactly once. The transaction ends with a
     /// <see cref="MessageLostException"/> if another attempt has begun, or the run was completed before.
     /// </summary>
-    /// <exception cref="ArgumentException">The transaction belongs to another tenant than the schedule.</exception>
+    /// <exception cref="ArgumentException">The transaction belongs to another tenant than the run.</exception>
     public void Complete(TenantTransaction transaction) => _message.Complete(transaction);
 }

@@ -48,6 +48,8 @@ internal sealed partial class Singleton(string name, Tenant tenant, TimeSpan loc
 
     public void LogSkipped(DateTimeOffset planned) => LogSkipped(logger, name, planned);
 
+    public void LogSkipped(DateTimeOffset planned, string tenants) => LogSkipped(logger, $"{name} of {tenants}", planned);
+
     [LoggerMessage(45, LogLevel.Warning, "singleton {name} ends on this instance: {reason}")]
     private static partial void LogEnds(ILogger logger, Exception? exception, string name, string reason);
 
