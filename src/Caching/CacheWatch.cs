@@ -60,6 +60,15 @@ internal sealed partial class CacheWatch(Tenant tenant, string keyPrefix, LocalC
         _firstAttempt.TrySetResult();
     }
 
+    /// <summary>Watches until the first failure, and then drops all copies. Never throws. The caller must discard its caches then.</summary>
+    public async Task RunOnceAsync(CancellationToken stop)
+    {
+        await WatchAsync(stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        copies.TryDropAll();
+        copies.SetWatched(false);
+        _firstAttempt.TrySetResult();
+    }
+
     [LoggerMessage(92, LogLevel.Warning, "a HybridCache may miss the invalidation of a tag: {reason}")]
     public static partial void LogPassOnFailed(ILogger logger, string reason);
 

@@ -38,8 +38,10 @@ internal sealed class LocalCopies
     }
 
     /// <summary>True if the object has a type of Microsoft's <c>HybridCache</c>.</summary>
-    public static bool IsOfHybridCache(object? value) =>
-        value?.GetType().Namespace?.StartsWith("Microsoft.Extensions.Caching.Hybrid", StringComparison.Ordinal) == true;
+    public static bool IsOfHybridCache(object? value) => value is not null && IsTypeOfHybridCache(value.GetType());
+
+    public static bool IsTypeOfHybridCache(Type type) =>
+        type.Namespace?.StartsWith("Microsoft.Extensions.Caching.Hybrid", StringComparison.Ordinal) == true;
 
     /// <summary>Begins a load in the caller's execution context. No async method may stand between <c>HybridCache</c> and this call.</summary>
     /// <remarks>

@@ -33,6 +33,8 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     /// </summary>
     public const string TagPrefix = "__MSFT_HCT__";
 
+    public const string DefaultPrefix = "cache:";
+
     /// <summary>A byte that is greater than every byte of UTF-8.</summary>
     private const byte AfterText = 0xFF;
 

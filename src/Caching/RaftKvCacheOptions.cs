@@ -21,7 +21,7 @@ public sealed class RaftKvCacheOptions
             ArgumentNullException.ThrowIfNull(value);
             field = value;
         }
-    } = "cache:";
+    } = RaftKvCache.DefaultPrefix;
 
     /// <summary>
     /// True to drop the local copy of <c>HybridCache</c> when another instance sets or removes the entry or invalidates one of its tags.

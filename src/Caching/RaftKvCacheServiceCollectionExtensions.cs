@@ -32,6 +32,19 @@ public static class RaftKvCacheServiceCollectionExtensions
         return services.AddSingleton<IDistributedCache>(Create);
     }
 
+    /// <summary>Adds the scoped service <see cref="TenantCache"/>, whose entries lie in the <see cref="CurrentTenant"/>.</summary>
+    /// <remarks>It does not need <see cref="AddRaftKvCache"/>, and changes neither the injected <see cref="IDistributedCache"/> nor the injected
+    /// <c>HybridCache</c>.</remarks>
+    /// <param name="services">Services of the application, with <c>AddRaftKv</c> and <c>AddTenantResolver</c>.</param>
+    /// <param name="options">Limits of the local copies. Null for the defaults. A later call replaces them.</param>
+    public static IServiceCollection AddRaftKvTenantCache(this IServiceCollection services, TenantCacheOptions? options = null)
+    {
+        ArgumentNullException.ThrowIfNull(services);
+        services.AddSingleton(root => new TenantCaches(root, services, options ?? new()));
+        services.TryAddScoped(static scope => new TenantCache(scope.GetRequiredService<CurrentTenant>(), scope.GetRequiredService<TenantCaches>()));
+        return services;
+    }
+
     private static IDistributedCache Create(IServiceProvider provider)
     {
         var options = provider.GetRequiredService<IOptions<RaftKvCacheOptions>>().Value;

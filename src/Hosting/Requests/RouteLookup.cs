@@ -17,10 +17,7 @@ internal static class RouteLookup
             deadline?.Check("the partitions of the tenant could not be read from the catalogue", UnavailableCause.NoLeader);
             deadline ??= new RetryDeadline(client.Executor, options.Timeout ?? client.Timeout);
             // Unlike a mere look-up, a read waits for a tenant that is being created, and fails as any other request would.
-            var operation = client.RentWithoutQuota<bool>(TenantChecks.Kind(options.Consistency), options.Timeout);
-            operation.Address(client.Keys, client.Keys.HashOf([]));
-            GetCommand.Encode(operation.Command, [], headerOnly: true);
-            await client.RunAsync(operation, ReadAnyAnswer, cancellationToken).ConfigureAwait(false);
+            await ReachAsync(client, options, cancellationToken).ConfigureAwait(false);
             await client.WaitForRoutesAsync(null, cancellationToken).ConfigureAwait(false);
         }
 
@@ -49,6 +46,17 @@ internal static class RouteLookup
         return pinned;
     }
 
+    /// <summary>Returns the id of a pinned client's tenant; 0 for the default tenant. Sends a read if the tenant is not decided yet.</summary>
+    public static async ValueTask<uint> FindPinnedIdAsync(this TenantClient client, CancellationToken cancellationToken)
+    {
+        if (client.Keys is not PinnedRouter pinned)
+            return 0;
+        if (pinned.Id == 0)
+            await ReachAsync(client, default, cancellationToken).ConfigureAwait(false);
+        Invariant.That(pinned.Id != 0, "the first answer decides the tenant");
+        return pinned.Id;
+    }
+
     /// <summary>Returns a client for a tenant whose id the caller has read from the catalogue.</summary>
     /// <exception cref="UnavailableException">The catalogue did not answer.</exception>
     public static async ValueTask<TenantClient> PinAsync(this TenantClient client, uint id, CancellationToken cancellationToken)
@@ -75,6 +83,15 @@ internal static class RouteLookup
         else
             client.Keys.Refresh(client.Executor.Now + TenantChecks.Nanoseconds(null, client.Timeout), refresh.End);
         return refresh.Task;
+    }
+
+    /// <summary>Sends a read that only has to be answered.</summary>
+    private static ValueTask<bool> ReachAsync(TenantClient client, ReadOptions options, CancellationToken cancellationToken)
+    {
+        var operation = client.RentWithoutQuota<bool>(TenantChecks.Kind(options.Consistency), options.Timeout);
+        operation.Address(client.Keys, client.Keys.HashOf([]));
+        GetCommand.Encode(operation.Command, [], headerOnly: true);
+        return client.RunAsync(operation, ReadAnyAnswer, cancellationToken);
     }
 
     private static bool ReadAnyAnswer(Operation operation)
