@@ -63,13 +63,14 @@ public sealed class TenantScheduleTests : IAsyncLifetime
     public async Task A_failing_a_hanging_and_a_full_tenant_delay_no_other()
     {
         await CreateAsync("failing", "hanging", "sound");
-        // Only the handler of the second one writes, and is refused.
+        // Both are full, but only the handler of the second one adds a key.
         foreach (var name in new[] { "full", "refused" })
-            await (await Tenants.CreateAsync(name, new TenantSettings { MaxKeys = 1 })).PutAsync("data", "");
+            await (await Tenants.CreateAsync(name, new TenantSettings { MaxKeys = 1 })).PutAsync("runs", "0");
         var (end, hanging) = (new TaskCompletionSource(), 0);
         await StartAsync(name => name switch
         {
             "failing" => throw new IOException(),
+            "refused" => Tenants.Open(name).PutAsync("more", "").AsTask(),
             "hanging" when Interlocked.Increment(ref hanging) > 0 => end.Task,
             _ => Task.CompletedTask,
         });
@@ -221,8 +222,7 @@ public sealed class TenantScheduleTests : IAsyncLifetime
             await current.Tenant.TransactAsync(
                 async tx =>
                 {
-                    if (current.Name != "full")
-                        tx.Put("runs", $"{int.Parse((await tx.GetAsync("runs"))?.Text ?? "0", CultureInfo.InvariantCulture) + 1}");
+                    tx.Put("runs", $"{int.Parse((await tx.GetAsync("runs"))?.Text ?? "0", CultureInfo.InvariantCulture) + 1}");
                     run.Complete(tx);
                 },
                 cancellationToken: stop);
