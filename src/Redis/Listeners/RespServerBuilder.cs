@@ -6,6 +6,7 @@ using RaftKv.Redis.Audit;
 using RaftKv.Redis.Channels;
 using RaftKv.Redis.Connections;
 using RaftKv.Redis.Execution;
+using RaftKv.Redis.Peers;
 using RaftKv.Redis.Protocol;
 
 namespace RaftKv.Redis.Listeners;
@@ -79,8 +80,7 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
             if (!load.TryReceive(message))
                 channels.Receive(message);
         };
-        runtime.Messages.QuestionReceived = context.AnswerNode;
-        runtime.Messages.AnswerReceived = channels.Nodes.OnAnswer;
+        QuestionRouter.Of(runtime.Messages).SetRedis(new(context.AnswerNode, channels.Nodes.OnAnswer));
         var maxMemory = MaxMemory ?? ClientMemory.LimitOf(options.SizingBytes);
         var server = new RespServer(context, maxMemory: maxMemory, reactors: runtime.Reactors, reactorOf: runtime.ReactorOf)
         {
