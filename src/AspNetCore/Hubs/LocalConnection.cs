@@ -1,0 +1,68 @@
+using Microsoft.AspNetCore.Connections.Features;
+using Microsoft.AspNetCore.SignalR;
+
+namespace RaftKv.AspNetCore.Hubs;
+
+/// <summary>A hub connection of this instance, with a limit for the messages that its client has not read. Thread-safe.</summary>
+/// <remarks>
+/// SignalR queues the writes of a connection in their order, together with the results of hub methods. So this class only counts them.
+/// <para>Invariant: a connection that loses a message here gets no later one, and is closed (<c>BackplaneFaultTests</c>).</para>
+/// </remarks>
+internal sealed class LocalConnection(HubConnectionContext context, ILogger logger)
+{
+    public const int MaxUnreadBytes = 8 << 20;
+
+    /// <summary>Memory of a waiting write besides its message.</summary>
+    private const int WriteOverhead = 512;
+
+    private long _unreadBytes;
+    private int _isClosed;
+
+    public HubConnectionContext Context => context;
+
+    /// <summary>Its user at the start. The application can change that of the context.</summary>
+    public string? User { get; } = context.UserIdentifier;
+
+    /// <summary>Guarded by the lock of <see cref="LocalConnections"/>.</summary>
+    public HashSet<string> Groups { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>Queues a message before it returns. The task ends when the transport has taken the message, and never fails.</summary>
+    public async Task WriteAsync(SerializedHubMessage message)
+    {
+        if (Volatile.Read(ref _isClosed) != 0)
+            return;
+        if (Interlocked.Read(ref _unreadBytes) is >= MaxUnreadBytes and var unread)
+        {
+            if (TryClose())
+                HubLog.SlowConnection(logger, context.ConnectionId, unread);
+            return;
+        }
+
+        try
+        {
+            var cost = WriteOverhead + message.GetSerializedMessage(context.Protocol).Length;
+            Interlocked.Add(ref _unreadBytes, cost);
+            await context.WriteAsync(message);
+            Interlocked.Add(ref _unreadBytes, -cost);
+        }
+#pragma warning disable CA1031 // the other connections must still get the message
+        catch (Exception e)
+#pragma warning restore CA1031
+        {
+            if (TryClose())
+                HubLog.WriteFailed(logger, context.ConnectionId, e);
+        }
+    }
+
+    private bool TryClose()
+    {
+        if (Interlocked.Exchange(ref _isClosed, 1) != 0)
+            return false;
+        // Abort would tell the client not to reconnect.
+        if (context.Features.Get<IConnectionLifetimeNotificationFeature>() is { } lifetime)
+            lifetime.RequestClose();
+        else
+            context.Abort();
+        return true;
+    }
+}

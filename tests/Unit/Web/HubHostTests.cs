@@ -1,0 +1,165 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Net;
+using System.Reflection;
+using System.Security.Claims;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Connections;
+using Microsoft.AspNetCore.SignalR;
+using Microsoft.Extensions.DependencyInjection;
+using RaftKv.AspNetCore;
+using RaftKv.AspNetCore.Hubs;
+using RaftKv.Hosting;
+using RaftKv.Redis;
+using RaftKv.Testing;
+using RaftKv.Tests.Harness;
+using StackExchange.Redis;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Web;
+
+/// <summary>Hubs in web applications, with real sockets on free loopback ports.</summary>
+[Trait(Tier.Name, Tier.Gate)]
+public sealed class HubHostTests
+{
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_hub_gets_the_tenant_of_its_connection_over_each_transport(bool hasBackplane)
+    {
+        await using var cluster = await PatientCluster.StartAsync();
+        foreach (var name in new[] { "a", "b" })
+            await (await cluster.Nodes[0].Node.Tenants.CreateAsync(name)).PutAsync("price", $"price of {name}");
+        await using var app = await StartAsync(services => services.AddRaftKv(cluster.Nodes[0]), hasBackplane);
+        foreach (var transport in new[] { HttpTransportType.WebSockets, HttpTransportType.ServerSentEvents, HttpTransportType.LongPolling })
+        {
+            using var first = await ConnectAsync(app, "prices", "a", transport);
+            using var second = await ConnectAsync(app, "prices", "b", transport);
+            Assert.Equal("price of a", await first.InvokeAsync(nameof(Prices.Read)));
+            Assert.Equal("price of b", await second.InvokeAsync(nameof(Prices.Read)));
+
+            first.Customer = "b";
+            for (var i = 0; i < 2; i++)
+                Assert.Equal("price of a", await first.InvokeAsync(nameof(Prices.Read)));
+        }
+    }
+
+    [Theory]
+    [InlineData("", HttpTransportType.WebSockets)]
+    [InlineData("", HttpTransportType.LongPolling)]
+    [InlineData("default", HttpTransportType.LongPolling)]
+    public async Task A_connection_without_a_customer_gets_no_tenant_and_can_use_a_hub_that_needs_none(string customer, HttpTransportType transport)
+    {
+        await using var cluster = await PatientCluster.StartAsync();
+        await using var app = await StartAsync(services => services.AddRaftKv(cluster.Nodes[0]));
+        using var socket = await ConnectAsync(app, "lobby", customer, transport);
+        Assert.Equal("hello", await socket.InvokeAsync(nameof(Lobby.Greet)));
+        Assert.Contains(nameof(UnknownTenantException), await socket.InvokeAsync(nameof(Lobby.Name)), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_client_without_data_gets_tenants_but_cannot_start_the_backplane()
+    {
+        await using var cluster = await PatientCluster.StartAsync();
+        await using var client = cluster.CreateClient();
+        var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(services => services.AddRaftKvClient(client)));
+        Assert.Contains("client without data", refusal.Message, StringComparison.Ordinal);
+
+        await using var app = await StartAsync(services => services.AddRaftKvClient(client), hasBackplane: false);
+        using var socket = await ConnectAsync(app, "lobby", "a", HttpTransportType.LongPolling);
+        Assert.Equal("a", await socket.InvokeAsync(nameof(Lobby.Name)));
+    }
+
+    [Fact]
+    public async Task Hubs_and_Redis_clients_do_not_get_each_others_messages()
+    {
+        await using var cluster = await PatientCluster.StartAsync(2);
+        await using var first = await StartAsync(services => services.AddRaftKv(cluster.Nodes[0]).AddRaftKvRedisPort("127.0.0.1:0"));
+        await using var second = await StartAsync(services => services.AddRaftKv(cluster.Nodes[1]).AddRaftKvRedisPort("127.0.0.1:0"));
+        await using var publisher = await ConnectRedisAsync(first);
+        await using var listener = await ConnectRedisAsync(second);
+        var heard = await listener.GetSubscriber().SubscribeAsync(RedisChannel.Pattern("*"));
+        using var socket = await ConnectAsync(second, "lobby", "", HttpTransportType.WebSockets);
+        await socket.InvokeAsync(nameof(Lobby.Greet));
+
+        var hub = first.Services.GetRequiredService<IHubContext<Lobby>>();
+        await hub.Clients.All.SendAsync("secret");
+        Assert.Equal("secret", (string?)(await socket.ReadAsync())["target"]);
+        var envelope = new Envelope(typeof(Lobby).ToString(), EnvelopeKind.SendToAll) { Payloads = [new("json", "{}\u001e"u8.ToArray())] };
+        var forged = BackplaneFrame.EncodeBatch(cluster.Nodes[0].Number, 7, [envelope.Encode()]);
+        await publisher.GetSubscriber().PublishAsync(RedisChannel.Literal(forged), forged);
+        Assert.Equal(forged, (byte[]?)(await heard.ReadAsync().AsTask().WithPatience()).Message);
+        await hub.Clients.All.SendAsync("end");
+        Assert.Equal("end", (string?)(await socket.ReadAsync())["target"]);
+        Assert.Empty(await cluster.Tenant.ScanAsync("").ToListAsync());
+    }
+
+    [Fact]
+    public async Task A_browser_that_was_too_slow_may_reconnect()
+    {
+        await using var cluster = await PatientCluster.StartAsync();
+        await using var app = await StartAsync(services => services.AddRaftKv(cluster.Nodes[0]));
+        using var socket = await ConnectAsync(app, "lobby", "", HttpTransportType.LongPolling);
+        await socket.InvokeAsync(nameof(Lobby.Greet));
+        var (hub, text) = (app.Services.GetRequiredService<IHubContext<Lobby>>(), new string('x', 1 << 20));
+        for (var i = 0; i < 12; i++)
+            await hub.Clients.All.SendAsync("long", text);
+
+        var message = await socket.ReadAsync();
+        while (message["target"] is not null)
+            message = await socket.ReadAsync();
+        Assert.True((bool?)message["allowReconnect"]);
+    }
+
+    /// <summary>In a trimmed application, the container refuses a generic class that needs more of its type than the service does.</summary>
+    [Theory]
+    [InlineData(typeof(HubConnectionHandler<>), typeof(TenantConnectionHandler<>))]
+    [InlineData(typeof(HubLifetimeManager<>), typeof(BackplaneLifetimeManager<>))]
+    public void A_replaced_service_keeps_the_same_members_of_the_hub_as_that_of_SignalR(Type original, Type replacement) =>
+        Assert.Single(new[] { original, replacement }
+            .Select(type => type.GetGenericArguments()[0].GetCustomAttribute<DynamicallyAccessedMembersAttribute>()?.MemberTypes).Distinct());
+
+    private static async Task<WebApplication> StartAsync(Action<IServiceCollection> addStore, bool hasBackplane = true)
+    {
+        var builder = WebApplication.CreateEmptyBuilder(new());
+        builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel => kestrel.Listen(IPAddress.Loopback, 0));
+        var signalR = builder.Services.AddRoutingCore()
+            .AddSignalR(o => (o.HandshakeTimeout, o.ClientTimeoutInterval, o.EnableDetailedErrors) = (Wait.Patience, Wait.Patience, true));
+        _ = hasBackplane ? signalR.AddRaftKv() : signalR.AddCurrentTenant();
+        addStore(builder.Services.AddHttpContextAccessor().AddTenantResolver(services =>
+            services.GetRequiredService<IHttpContextAccessor>().HttpContext?.User.FindFirstValue("customer")));
+        var app = builder.Build();
+        app.Use((http, next) =>
+        {
+            http.User = new(new ClaimsIdentity([new Claim("customer", http.Request.Query["customer"].ToString())], "test"));
+            return next(http);
+        });
+        app.MapHub<Prices>("/prices");
+        app.MapHub<Lobby>("/lobby");
+        await app.StartAsync();
+        return app;
+    }
+
+    private static async Task<HubSocket> ConnectAsync(WebApplication app, string hub, string customer, HttpTransportType transport)
+    {
+        var socket = new HubSocket($"{app.Urls.Single()}/{hub}", transport) { Customer = customer };
+        await socket.ConnectAsync();
+        return socket;
+    }
+
+    private static Task<ConnectionMultiplexer> ConnectRedisAsync(WebApplication app) =>
+        ConnectionMultiplexer.ConnectAsync($"{app.Services.GetRequiredService<RaftKvRedisPort>().EndPoint},connectTimeout=60000,syncTimeout=60000");
+
+    public sealed class Prices(CurrentTenant customer) : Hub
+    {
+        public async Task<string?> Read() => (await customer.Tenant.GetAsync("price"))?.Text;
+    }
+
+    public sealed class Lobby : Hub
+    {
+        public string Greet() => "hello";
+
+        public string Name(CurrentTenant customer) => customer.Name;
+    }
+}
