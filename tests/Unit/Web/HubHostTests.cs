@@ -11,6 +11,7 @@ using Microsoft.Extensions.DependencyInjection;
 using RaftKv.AspNetCore;
 using RaftKv.AspNetCore.Hubs;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Tenants;
 using RaftKv.Redis;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
@@ -62,7 +63,7 @@ public sealed class HubHostTests
     public async Task A_client_without_data_gets_tenants_but_cannot_start_the_backplane()
     {
         await using var cluster = await PatientCluster.StartAsync();
-        await using var client = cluster.CreateClient();
+        var client = cluster.CreateClient();
         var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(services => services.AddRaftKvClient(client)));
         Assert.Contains("client without data", refusal.Message, StringComparison.Ordinal);
 
