@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Requests;
 
@@ -8,6 +9,12 @@ internal sealed record WantedIndex(IndexDefinition Definition, RecordShape Shape
 {
     /// <summary>True if this instance has seen that the index which it has added was dropped or redefined.</summary>
     public bool IsDropped { get; init; }
+
+    /// <summary>The rule that the index has while <see cref="IsRuleOn"/> returns true; null if it never has one.</summary>
+    public UniqueRule? Rule { get; init; }
+
+    /// <summary>Returns null while the application's options are not known. The stored rule holds then.</summary>
+    public Func<bool?>? IsRuleOn { get; init; }
 
     /// <summary>Returns the state of an added index under these definitions. A drop leaves its id used; a restore or a flush takes it back.</summary>
     public WantedIndex Follow(StoredIndexes stored)
@@ -42,6 +49,9 @@ internal sealed record DeclaredSet(
 
     /// <summary>Fires when the declaration ends, or its node or client stops.</summary>
     public CancellationToken Stopping { get; init; }
+
+    /// <summary>A rule is removed only once. Otherwise two instances with different options would change the definitions without end.</summary>
+    public ConcurrentDictionary<(string? Tenant, string Index), bool> RemovedRules { get; } = [];
 
     public bool Covers(string? tenant) => tenant is not null && (Filter?.Invoke(tenant) ?? true);
 
@@ -79,6 +89,16 @@ internal sealed record DeclaredSet(
         {
             var failure = await store.Schemas.Jobs.Start(store, wanted.Definition.Name, wanted).Ended.ConfigureAwait(false);
             first ??= failure;
+        }
+
+        try
+        {
+            await store.StoreRulesAsync(this).ConfigureAwait(false);
+        }
+        catch (RaftKvException e) when (Obstacles.Of(e) is Obstacle.Full or Obstacle.Denied)
+        {
+            // A token that only reads leaves the rules to other instances.
+            first ??= Obstacles.Of(e) == Obstacle.Full ? e : null;
         }
 
         await new IndexBuilder(store, Stopping).RemoveLeftoversAsync(known.Stored).ConfigureAwait(false);

@@ -15,6 +15,10 @@ internal sealed record IndexDefinition(uint Id, string Name, IndexField[] Fields
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool IsFolded { get; init; }
 
+    /// <summary>Set if an index that is not unique refuses new duplicates. Version 0.6 ignores this member, and drops it.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public UniqueRule? Rule { get; init; }
+
     /// <summary>Position of the field that is a list; -1 if there is none.</summary>
     [JsonIgnore]
     public int ListField => Array.FindIndex(Fields, static each => each.IsList);

@@ -124,7 +124,7 @@ internal static class IndexGate
         store.Postpone(transaction, query.Name, wanted, isBrief,
             goesOn: e => e is IndexNotReadyException && store.AnswersInPart(store.Cached?.Stored.Find(query.Name), query));
 
-    private static IndexNotReadyException Postpone(
+    public static IndexNotReadyException Postpone(
         this RecordStore store,
         TenantTransaction? transaction,
         string name,

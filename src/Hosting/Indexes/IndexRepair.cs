@@ -30,6 +30,12 @@ internal static class IndexRepair
                 (missing, mismatched) = (missing + found.Entries.Missing, mismatched + found.Mismatched);
                 duplicates.AddRange(found.Entries.Duplicates.Take(IndexDuplicate.MaxListed - duplicates.Count));
             }).ConfigureAwait(false);
+        foreach (var index in store.FindRuledIndexes(stored)?.FindAll(each => each.IsReady) ?? [])
+        {
+            duplicates.AddRange(await store.ListDuplicatesAsync(steps, index).Take(IndexDuplicate.MaxListed - duplicates.Count)
+                .ToListAsync(cancellationToken).ConfigureAwait(false));
+        }
+
         return new() { Records = records, MissingEntries = missing, StaleEntries = stale, MismatchedRecords = mismatched, Duplicates = duplicates };
     }
 

@@ -23,13 +23,20 @@ internal sealed class IndexSteps(RecordStore store, CancellationToken cancellati
         $"{failure.Message.Replace(" Nothing was changed.", "", StringComparison.Ordinal)} {consequence}";
 
     /// <summary>Lists all records outside a transaction.</summary>
-    public async IAsyncEnumerable<KeyEntry> ReadRecordsAsync()
+    public IAsyncEnumerable<KeyEntry> ReadRecordsAsync() => ReadAsync(store.Keys.Records);
+
+    /// <summary>Reads some keys outside a transaction.</summary>
+    public Task<IReadOnlyList<Entry?>> GetAsync(ReadOnlyMemory<byte>[] keys) =>
+        RetryAsync(() => store.Client.GetPlainAsync(keys, default, cancellationToken).AsTask());
+
+    /// <summary>Lists the values of a range outside a transaction.</summary>
+    public async IAsyncEnumerable<KeyEntry> ReadAsync(KeyRange range)
     {
         string? continuation = null;
         do
         {
             var page = await RetryAsync(() => KeyScans.ReadPageAsync(
-                store.Client.Scan(store.Keys.Records, new() { Limit = MaxSize + 1, Continuation = continuation }, cancellationToken),
+                store.Client.Scan(range, new() { Limit = MaxSize + 1, Continuation = continuation }, cancellationToken),
                 MaxSize,
                 MaxPageBytes).AsTask()).ConfigureAwait(false);
             foreach (var record in page.Items.Where(item => item.Entry.Kind == KeyKind.Value))

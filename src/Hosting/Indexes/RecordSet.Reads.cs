@@ -50,5 +50,8 @@ public sealed partial class RecordSet<T>
     public ValueTask<long> CountAsync(KeyRange keys, ReadOptions options = default, CancellationToken cancellationToken = default) =>
         _store.Client.CountAsync(_type.RangeOf(keys), valuesOnly: true, options, cancellationToken);
 
+    /// <inheritdoc cref="UniqueRules.ReportDuplicates"/>
+    internal void ReportDuplicates(string index) => _store.ReportDuplicates(index);
+
     private DirectIndexReader Reader(string index, IndexRange range, ScanOptions options) => new(_store, _type.QueryOf(index, range, options));
 }

@@ -58,6 +58,18 @@ public sealed class RecordSetBuilder<T>
         return this;
     }
 
+    /// <summary>The argument of <see cref="ForTenants"/>; null for all tenants.</summary>
+    internal Func<string, bool>? Filter => _filter;
+
+    /// <summary>Declares an index on a text with a <see cref="UniqueRule"/>. For <paramref name="isOn"/>, see <see cref="WantedIndex"/>.</summary>
+    internal RecordSetBuilder<T> IndexWithRule(
+        string name, Func<bool?> isOn, Expression<Func<T, object?>> property, Expression<Func<T, object?>>? scope = null)
+    {
+        Index(name, property);
+        _indexes[^1] = _indexes[^1] with { Rule = new(scope is null ? null : _shape.FieldOf(PropertyPath.Parse(_type, scope))), IsRuleOn = isOn };
+        return this;
+    }
+
     internal static DeclaredSet Build(string prefix, JsonTypeInfo<T> type, Action<RecordSetBuilder<T>>? configure)
     {
         var set = new RecordSetBuilder<T>(type);

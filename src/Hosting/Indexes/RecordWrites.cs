@@ -49,6 +49,12 @@ internal static class RecordWrites
                 throw new DuplicateValueException([duplicate], "Nothing was changed.");
         }
 
+        if (value is not null && store.FindRuledIndexes(known.Stored) is { } ruled)
+        {
+            foreach (var index in ruled)
+                await store.RequireUniqueAsync(transaction, index, new(key, old?.Value, value.Value, isRewrite)).ConfigureAwait(false);
+        }
+
         // If the transaction reaches its limit here and the delegate goes on, this order leaves only stale entries and needless marks.
         definitions = store.Mark(transaction, definitions, key, value?.Length ?? 0, isNew: old is null);
         if (!ReferenceEquals(definitions, known.Stored))

@@ -67,6 +67,7 @@ internal sealed record StoredIndexes(int Version, uint NextId, IndexDefinition[]
     private static bool IsValid(StoredIndexes stored) => stored.Indexes.All(index =>
         index is { Fields.Length: > 0 } && index.Id < stored.NextId
         && index.Fields.All(field => field is { Path: [not null, ..] } && Enum.IsDefined(field.Kind)) && index.CountLists() <= 1
+        && (index.Rule is null || index is { Fields.Length: 1, Unique: false, Rule.Scope: null or { Path: [not null, ..] } })
         && (index.Checks ?? []).All(check => check?.Forms.Length == index.Fields.Length && check.Forms.All(form => form is not null)))
         && (stored.Subscriptions ?? []) is { Length: <= StoredSubscriptions.MaxSubscriptions } names && names.All(RaftKvOptions.IsName)
         && stored.Version == stored.NeededVersion();
