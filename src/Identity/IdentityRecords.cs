@@ -53,7 +53,8 @@ internal abstract class IdentityRecords<T>(Tenant tenant, IdentityErrorDescriber
 
     protected abstract void SetStamp(T item, string? stamp);
 
-    protected abstract IdentityError DescribeDuplicateName(T item);
+    /// <summary>Returns the error for a value that another record has; null for an index of the application.</summary>
+    protected abstract IdentityError? DescribeDuplicate(T item, string index);
 
     /// <summary>Returns the texts whose length is limited, with the names of their properties.</summary>
     protected abstract (string Name, string? Text)[] TextsOf(T item);
@@ -61,8 +62,10 @@ internal abstract class IdentityRecords<T>(Tenant tenant, IdentityErrorDescriber
     /// <summary>True if a full tenant must admit an update. The call can change <paramref name="stored"/>.</summary>
     protected virtual bool MayExceedQuota(T item, T stored) => false;
 
-    /// <summary>Runs in the transaction, before the write. Returns the reason to refuse it, or null.</summary>
-    protected abstract ValueTask<IdentityError?> PrepareAsync(TransactionRecords<T> records, T item, T? stored);
+    /// <summary>Sets the properties that belong to the store, before each attempt of a write.</summary>
+    protected virtual void Complete(T item, T? stored)
+    {
+    }
 
     private async Task<IdentityResult> WriteAsync(T item, bool isNew, CancellationToken cancellationToken)
     {
@@ -93,17 +96,16 @@ internal abstract class IdentityRecords<T>(Tenant tenant, IdentityErrorDescriber
             var changed = TextsOf(item).Except(stored is null ? [] : TextsOf(stored));
             if (changed.FirstOrDefault(static each => each.Text?.Length > MaxTextLength).Name is { } name)
                 return IdentityResult.Failed([new() { Code = $"Invalid{name}", Description = $"{name} has over {MaxTextLength} characters." }]);
-            if (await PrepareAsync(records, item, stored) is { } error)
-                return IdentityResult.Failed(error);
+            Complete(item, stored);
             transaction.IsBeyondQuota = stored is not null && MayExceedQuota(item, stored);
             try
             {
                 await records.PutAsync(id, item);
                 return IdentityResult.Success;
             }
-            catch (DuplicateValueException e) when (e.Index == IndexNames.Name)
+            catch (DuplicateValueException e) when (DescribeDuplicate(item, e.Index) is { } error)
             {
-                return IdentityResult.Failed(DescribeDuplicateName(item));
+                return IdentityResult.Failed(error);
             }
         }
     }

@@ -1,7 +1,6 @@
 using System.Text.Json.Serialization.Metadata;
 using Microsoft.AspNetCore.Identity;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Options;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Indexes;
 
@@ -50,16 +49,18 @@ public static class RaftKvIdentityBuilderExtensions
             throw new ArgumentException($"Identity has roles of the type {roleType.Name}, not {typeof(TRole).Name}.", nameof(roles));
 
         var name = tenant ?? DefaultTenant;
+        var email = new EmailOption();
         builder.Services
             .AddRaftKvRecords("identity/user/", users, set =>
             {
-                UserStore<TUser, TRole>.Declare(set);
+                UserStore<TUser, TRole>.Declare(set, () => email.IsUnique);
                 configure?.Invoke(set);
                 set.ForTenants(name.Equals);
             })
             .AddRaftKvRecords("identity/role/", roles, set => RoleStore<TRole>.Declare(set.ForTenants(name.Equals)))
-            .AddScoped<IUserStore<TUser>>(services => new UserStore<TUser, TRole>(
-                Open(services, name), ErrorsOf(services), services.GetRequiredService<IOptions<IdentityOptions>>().Value))
+            .AddHostedService(email.Read)
+            .AddScoped<IUserStore<TUser>>(services =>
+                new UserStore<TUser, TRole>(Open(services, name), ErrorsOf(services), email.OptionsOf(services)))
             .AddScoped<IRoleStore<TRole>>(services => new RoleStore<TRole>(Open(services, name), ErrorsOf(services)));
         return builder;
     }

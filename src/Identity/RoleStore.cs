@@ -51,13 +51,10 @@ internal sealed class RoleStore<TRole>(Tenant tenant, IdentityErrorDescriber err
 
     protected override void SetStamp(TRole item, string? stamp) => item.ConcurrencyStamp = stamp;
 
-    protected override IdentityError DescribeDuplicateName(TRole item) => Errors.DuplicateRoleName(item.Name!);
+    protected override IdentityError? DescribeDuplicate(TRole item, string index) =>
+        index == IndexNames.Name ? Errors.DuplicateRoleName(item.Name!) : null;
 
     protected override (string Name, string? Text)[] TextsOf(TRole item) => [("RoleName", item.Name)];
 
-    protected override ValueTask<IdentityError?> PrepareAsync(TransactionRecords<TRole> records, TRole item, TRole? stored)
-    {
-        item.MembershipKey = stored?.MembershipKey ?? Guid.NewGuid().ToString("N");
-        return default;
-    }
+    protected override void Complete(TRole item, TRole? stored) => item.MembershipKey = stored?.MembershipKey ?? Guid.NewGuid().ToString("N");
 }

@@ -92,11 +92,14 @@ internal sealed partial class UserStore<TUser, TRole>
     public Task<IList<UserLoginInfo>> GetLoginsAsync(TUser user, CancellationToken _) =>
         Task.FromResult<IList<UserLoginInfo>>([.. user.Logins.Select(login => new UserLoginInfo(login.Provider, login.Key, login.DisplayName))]);
 
-    public Task AddLoginAsync(TUser user, UserLoginInfo login, CancellationToken _) => Task.FromResult(
-        user.Logins = [.. user.Logins, new() { Provider = login.LoginProvider, Key = login.ProviderKey, DisplayName = login.ProviderDisplayName }]);
+    public Task AddLoginAsync(TUser user, UserLoginInfo login, CancellationToken _) => Task.FromResult(user.Logins =
+    [
+        .. OtherLogins(user, login.LoginProvider, login.ProviderKey),
+        new() { Provider = login.LoginProvider, Key = login.ProviderKey, DisplayName = login.ProviderDisplayName },
+    ]);
 
     public Task RemoveLoginAsync(TUser user, string provider, string key, CancellationToken _) =>
-        Task.FromResult(user.Logins = [.. user.Logins.Where(login => (login.Provider, login.Key) != (provider, key))]);
+        Task.FromResult(user.Logins = [.. OtherLogins(user, provider, key)]);
 
     public Task<string?> GetTokenAsync(TUser user, string provider, string name, CancellationToken _) =>
         Task.FromResult(user.Tokens.FirstOrDefault(token => (token.Provider, token.Name) == (provider, name))?.Value);
@@ -118,6 +121,9 @@ internal sealed partial class UserStore<TUser, TRole>
 
     public Task RemovePasskeyAsync(TUser user, byte[] credentialId, CancellationToken _) =>
         Task.FromResult(user.Passkeys = [.. OtherPasskeys(user, credentialId)]);
+
+    private static IEnumerable<RaftKvLogin> OtherLogins(TUser user, string provider, string key) =>
+        user.Logins.Where(login => (login.Provider, login.Key) != (provider, key));
 
     private static IEnumerable<RaftKvUserToken> OtherTokens(TUser user, string provider, string name) =>
         user.Tokens.Where(token => (token.Provider, token.Name) != (provider, name));

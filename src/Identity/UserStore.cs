@@ -7,7 +7,10 @@ using RaftKv.Hosting.Indexes;
 namespace RaftKv.Identity;
 
 /// <summary>The users. This part has the members that read records.</summary>
-/// <remarks>Invariant: no two users share a name, a login or a passkey, nor an address if that must be unique (<c>IdentityRaceTests</c>).</remarks>
+/// <remarks>
+/// Invariant: no write gives a user the name, login or passkey of another, nor the address if that must be unique (<c>IdentityRaceTests</c>).
+/// Invariant: a value that several users have leads to none of them, and keeps none from an update (<c>IdentityDuplicateTests</c>).
+/// </remarks>
 internal sealed partial class UserStore<TUser, TRole>(Tenant tenant, IdentityErrorDescriber errors, IdentityOptions options)
     : IdentityRecords<TUser>(tenant, errors), IUserEmailStore<TUser>, IUserLoginStore<TUser>, IUserClaimStore<TUser>, IUserRoleStore<TUser>,
         IUserPasskeyStore<TUser>
@@ -18,29 +21,24 @@ internal sealed partial class UserStore<TUser, TRole>(Tenant tenant, IdentityErr
 
     private readonly RoleStore<TRole> _roles = new(tenant, errors);
 
-    public static void Declare(RecordSetBuilder<TUser> set) => set
+    public static void Declare(RecordSetBuilder<TUser> set, Func<bool?> isEmailUnique) => set
         .Index(IndexNames.Name, new IndexOptions { Unique = true }, user => user.NormalizedUserName)
-        .Index(IndexNames.Email, user => user.NormalizedEmail)
-        .Index(IndexNames.Login, user => user.Logins.Select(login => login.Key))
+        .IndexWithRule(IndexNames.Email, isEmailUnique, user => user.NormalizedEmail)
+        .IndexWithRule(
+            IndexNames.Login, () => true, user => user.Logins.Select(login => login.Key), scope: user => user.Logins.Select(login => login.Provider))
         .Index(IndexNames.Claim, user => user.Claims.Select(claim => claim.Value))
         .Index(IndexNames.Membership, user => user.Memberships)
-        .Index(IndexNames.Passkey, user => user.Passkeys.Select(passkey => passkey.Id));
+        .IndexWithRule(IndexNames.Passkey, () => true, user => user.Passkeys.Select(passkey => passkey.Id));
 
-    /// <exception cref="InvalidOperationException">Several users have the address.</exception>
-    public async Task<TUser?> FindByEmailAsync(string normalizedEmail, CancellationToken cancellationToken) =>
-        await Scan(IndexNames.Email, normalizedEmail, cancellationToken).Take(2).ToListAsync(cancellationToken) switch
-        {
-            [] => null,
-            [var user] => user,
-            _ => throw new InvalidOperationException("Several users have this e-mail address. The option RequireUniqueEmail prevents that."),
-        };
+    /// <exception cref="InvalidOperationException">Several users have the address, and the options allow that.</exception>
+    public Task<TUser?> FindByEmailAsync(string normalizedEmail, CancellationToken cancellationToken) =>
+        FindOnlyAsync(IndexNames.Email, normalizedEmail, _ => true, cancellationToken);
 
-    public async Task<TUser?> FindByLoginAsync(string loginProvider, string providerKey, CancellationToken cancellationToken) =>
-        await Scan(IndexNames.Login, providerKey, cancellationToken)
-            .FirstOrDefaultAsync(user => HasLogin(user, loginProvider, providerKey), cancellationToken);
+    public Task<TUser?> FindByLoginAsync(string loginProvider, string providerKey, CancellationToken cancellationToken) =>
+        FindOnlyAsync(IndexNames.Login, providerKey, user => HasLogin(user, loginProvider, providerKey), cancellationToken);
 
-    public async Task<TUser?> FindByPasskeyIdAsync(byte[] credentialId, CancellationToken cancellationToken) =>
-        await Scan(IndexNames.Passkey, Base64Url.EncodeToString(credentialId), cancellationToken).FirstOrDefaultAsync(cancellationToken);
+    public Task<TUser?> FindByPasskeyIdAsync(byte[] credentialId, CancellationToken cancellationToken) =>
+        FindOnlyAsync(IndexNames.Passkey, Base64Url.EncodeToString(credentialId), _ => true, cancellationToken);
 
     public async Task<IList<TUser>> GetUsersForClaimAsync(Claim claim, CancellationToken cancellationToken) =>
         await Scan(IndexNames.Claim, claim.Value, cancellationToken)
@@ -75,7 +73,14 @@ internal sealed partial class UserStore<TUser, TRole>(Tenant tenant, IdentityErr
 
     protected override void SetStamp(TUser item, string? stamp) => item.ConcurrencyStamp = stamp;
 
-    protected override IdentityError DescribeDuplicateName(TUser item) => Errors.DuplicateUserName(item.UserName!);
+    protected override IdentityError? DescribeDuplicate(TUser item, string index) => index switch
+    {
+        IndexNames.Name => Errors.DuplicateUserName(item.UserName!),
+        IndexNames.Email => Errors.DuplicateEmail(item.Email!),
+        IndexNames.Login => Errors.LoginAlreadyAssociated(),
+        IndexNames.Passkey => new() { Code = "DuplicatePasskey", Description = "The passkey is already registered." },
+        _ => null,
+    };
 
     protected override (string Name, string? Text)[] TextsOf(TUser item) =>
         [("UserName", item.UserName), ("Email", item.Email), ("PhoneNumber", item.PhoneNumber)];
@@ -91,30 +96,19 @@ internal sealed partial class UserStore<TUser, TRole>(Tenant tenant, IdentityErr
         return Records.LengthOf(item) <= Records.LengthOf(stored);
     }
 
-    /// <summary>Repeats the manager's checks in the transaction, because another request can pass them at the same time.</summary>
-    /// <remarks>Unique indexes do not fit: an option decides about addresses, and a login is unique only with its provider.</remarks>
-    protected override async ValueTask<IdentityError?> PrepareAsync(TransactionRecords<TUser> records, TUser item, TUser? stored)
+    private static bool HasLogin(TUser user, string provider, string key) => user.Logins.Any(login => login.Provider == provider && login.Key == key);
+
+    /// <summary>Returns null if several users match. The framework's validator looks up the address at each update, also at a lockout.</summary>
+    private async Task<TUser?> FindOnlyAsync(string index, string? value, Func<TUser, bool> isMatch, CancellationToken cancellationToken)
     {
-        if (options.User.RequireUniqueEmail && item.NormalizedEmail is { } email && email != stored?.NormalizedEmail
-            && await records.FindAsync(IndexNames.Email, email) is not null)
-            return Errors.DuplicateEmail(item.Email!);
-        foreach (var login in item.Logins.Where(login => stored is null || !HasLogin(stored, login.Provider, login.Key)))
-        {
-            var others = records.ScanAsync(IndexNames.Login, IndexRange.Of(login.Key));
-            if (await others.AnyAsync(other => HasLogin(other.Value, login.Provider, login.Key)))
-                return Errors.LoginAlreadyAssociated();
-        }
-
-        foreach (var id in item.Passkeys.Select(passkey => passkey.Id).Except(stored?.Passkeys.Select(passkey => passkey.Id) ?? []))
-        {
-            if (await records.FindAsync(IndexNames.Passkey, id) is not null)
-                return new() { Code = "DuplicatePasskey", Description = "The passkey is already registered." };
-        }
-
+        var users = await Scan(index, value, cancellationToken).Where(isMatch).Take(2).ToListAsync(cancellationToken);
+        if (users.Count < 2)
+            return users.FirstOrDefault();
+        if (index == IndexNames.Email && !options.User.RequireUniqueEmail)
+            throw new InvalidOperationException("Several users have this e-mail address. The option RequireUniqueEmail prevents that.");
+        Records.ReportDuplicates(index);
         return null;
     }
-
-    private static bool HasLogin(TUser user, string provider, string key) => user.Logins.Any(login => login.Provider == provider && login.Key == key);
 
     private async Task<string?> FindMembershipAsync(string roleName, CancellationToken cancellationToken) =>
         (await _roles.FindByNameAsync(roleName, cancellationToken))?.MembershipKey;
