@@ -4,6 +4,9 @@ using System.Text.Json.Nodes;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Identity;
 using Microsoft.AspNetCore.Routing;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Export;
 using RaftKv.Hosting.Indexes;
@@ -121,20 +124,43 @@ public sealed class IdentityDuplicateTests
     }
 
     [Fact]
+    public async Task A_client_with_the_token_of_a_full_tenant_enforces_a_rule_that_it_cannot_store_yet()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        await StoreAsVersion6Async(cluster, "email", 2);
+        var tenants = cluster.Nodes[0].Node.Tenants;
+        var token = await tenants.CreateTokenAsync(Accounts);
+        await tenants.AlterAsync(Accounts, settings => settings with { MaxBytes = 100 });
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(2), default);
+        var services = new ServiceCollection().AddLogging().AddRaftKvClient(cluster.CreateClient(o => (o.Tenant, o.Token) = (Accounts, token)));
+        AddIdentity(services.AddTenant(Accounts), requiresUniqueEmail: true).AddRaftKvStores(Json, Accounts);
+        await using var provider = services.BuildServiceProvider();
+        foreach (var hosted in provider.GetServices<IHostedService>())
+            await hosted.StartAsync(default);
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(5), default);
+
+        var users = provider.GetRequiredService<UserManager<TestUser>>();
+        await HasRulesAsync(TenantOf(cluster), 0);
+        await Succeeds(users.AccessFailedAsync((await users.FindByIdAsync("u1"))!));
+        Assert.Equal("DuplicateEmail", await ErrorsOf(users.CreateAsync(Sharing("email", "eve"))));
+        await tenants.AlterAsync(Accounts, settings => settings with { MaxBytes = 1 << 20 });
+        await HasRulesAsync(TenantOf(cluster), 3);
+    }
+
+    [Fact]
     public async Task An_upgrade_adds_only_rules_to_the_definitions_and_stores_them_again_after_an_old_instance_has_dropped_them()
     {
         await using var cluster = await TestCluster.StartAsync();
         await StoreAsVersion6Async(cluster, "email", 2);
-        var tenant = TenantOf(cluster);
-        var (before, keys) = ((await tenant.GetAsync(Definitions))!.Value.Text, await tenant.CountAsync(KeyRange.All));
+        var (tenant, entries) = (TenantOf(cluster), KeyRange.Prefix("~index/" + Prefix));
+        var (before, keys) = ((await tenant.GetAsync(Definitions))!.Value.Text, await tenant.CountAsync(entries));
         await using var service = await StartAsync(cluster.Nodes[0]);
         await HasRulesAsync(tenant, 3);
         var after = JsonNode.Parse((await tenant.GetAsync(Definitions))!.Value.Text)!;
         foreach (var index in after["indexes"]!.AsArray())
             index!.AsObject().Remove("rule");
         Assert.True(JsonNode.DeepEquals(JsonNode.Parse(before), after));
-        Assert.Equal(keys, await tenant.CountAsync(KeyRange.All) - await tenant.CountAsync(KeyRange.Prefix("~index/identity/role/"))
-            - await tenant.CountAsync(KeyRange.Prefix("~indexes/identity/role/")));
+        Assert.Equal(keys, await tenant.CountAsync(entries));
 
         await tenant.PutAsync(Definitions, before);
         await HasRulesAsync(tenant, 3);
@@ -201,8 +227,7 @@ public sealed class IdentityDuplicateTests
         var user = Named(id, $"{(index == "email" ? "same" : id)}@example.com");
         (user.NormalizedUserName, user.NormalizedEmail) = (id.ToUpperInvariant(), user.Email!.ToUpperInvariant());
         (user.SecurityStamp, user.LockoutEnabled) = ("stamp", true);
-        user.PasswordHash = new PasswordHasher<TestUser>(Microsoft.Extensions.Options.Options.Create(
-            new PasswordHasherOptions { IterationCount = 1 })).HashPassword(user, Password);
+        user.PasswordHash = new PasswordHasher<TestUser>(Options.Create(new PasswordHasherOptions { IterationCount = 1 })).HashPassword(user, Password);
         user.Passkeys = index == "passkey" ? [new() { Id = "AQ", Data = new() }] : [];
         return WithLogins(user, index == "login" ? [id, "north"] : []);
     }
