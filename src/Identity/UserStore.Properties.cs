@@ -55,7 +55,8 @@ internal sealed partial class UserStore<TUser, TRole>
 
     public Task SetLockoutEndDateAsync(TUser user, DateTimeOffset? value, CancellationToken _) => Task.FromResult(user.LockoutEnd = value);
 
-    public Task<string?> GetSecurityStampAsync(TUser user, CancellationToken _) => Task.FromResult(user.SecurityStamp);
+    public Task<string?> GetSecurityStampAsync(TUser user, CancellationToken _) =>
+        Task.FromResult(Customer is not null && user.SecurityStamp is { } stamp ? TenantTickets.BindStamp(stamp, Customer) : user.SecurityStamp);
 
     public Task SetSecurityStampAsync(TUser user, string value, CancellationToken _) => Task.FromResult(user.SecurityStamp = value);
 

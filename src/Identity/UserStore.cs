@@ -21,6 +21,9 @@ internal sealed partial class UserStore<TUser, TRole>(Tenant tenant, IdentityErr
 
     private readonly RoleStore<TRole> _roles = new(tenant, errors);
 
+    /// <summary>Name of the tenant if each customer has its own users; otherwise null.</summary>
+    public string? Customer { get; init; }
+
     public static void Declare(RecordSetBuilder<TUser> set, Func<bool?> isEmailUnique) => set
         .Index(IndexNames.Name, new IndexOptions { Unique = true }, user => user.NormalizedUserName)
         .IndexWithRule(IndexNames.Email, isEmailUnique, user => user.NormalizedEmail)

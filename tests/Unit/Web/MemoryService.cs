@@ -9,6 +9,7 @@ using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using RaftKv.AspNetCore;
+using RaftKv.Hosting;
 using RaftKv.Testing;
 
 namespace RaftKv.Tests.Unit.Web;
@@ -46,6 +47,14 @@ internal sealed class MemoryService : IAsyncDisposable
         where T : notnull
     {
         _scopes.Add(_app.Services.CreateAsyncScope());
+        return _scopes[^1].ServiceProvider.GetRequiredService<T>();
+    }
+
+    /// <summary>Returns a service of a new scope of a tenant.</summary>
+    public T Get<T>(string tenant)
+        where T : notnull
+    {
+        _scopes.Add(_app.Services.CreateTenantScope(tenant));
         return _scopes[^1].ServiceProvider.GetRequiredService<T>();
     }
 
