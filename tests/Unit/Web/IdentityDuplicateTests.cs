@@ -227,7 +227,8 @@ public sealed class IdentityDuplicateTests
         var user = Named(id, $"{(index == "email" ? "same" : id)}@example.com");
         (user.NormalizedUserName, user.NormalizedEmail) = (id.ToUpperInvariant(), user.Email!.ToUpperInvariant());
         (user.SecurityStamp, user.LockoutEnabled) = ("stamp", true);
-        user.PasswordHash = new PasswordHasher<TestUser>(Options.Create(new PasswordHasherOptions { IterationCount = 1 })).HashPassword(user, Password);
+        var hasher = new PasswordHasher<TestUser>(Options.Create(new PasswordHasherOptions { IterationCount = 1 }));
+        user.PasswordHash = hasher.HashPassword(user, Password);
         user.Passkeys = index == "passkey" ? [new() { Id = "AQ", Data = new() }] : [];
         return WithLogins(user, index == "login" ? [id, "north"] : []);
     }
