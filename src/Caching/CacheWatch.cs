@@ -63,7 +63,10 @@ internal sealed partial class CacheWatch(Tenant tenant, string keyPrefix, LocalC
     /// <summary>Watches until the first failure, and then drops all copies. Never throws. The caller must discard its caches then.</summary>
     public async Task RunOnceAsync(CancellationToken stop)
     {
-        await WatchAsync(stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var watching = WatchAsync(stop);
+        await watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (watching.Exception?.InnerException is RaftKvException failure && failure.IsOutage())
+            tenant.Client.ReportProblem("cache watch", failure.Message, TimeSpan.FromSeconds(1));
         copies.TryDropAll();
         copies.SetWatched(false);
         _firstAttempt.TrySetResult();

@@ -18,9 +18,7 @@ namespace RaftKv.Caching;
 /// <c>FullCacheTests</c>.
 /// Invariant: a synchronous call never waits for an asynchronous one, which needs a thread of the pool: <c>SynchronousCallTests</c>.
 /// </remarks>
-#pragma warning disable CA1001 // the semaphores hold no handle, and a disposed semaphore never ends the calls that wait for it
 internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider clock) : IBufferDistributedCache
-#pragma warning restore CA1001
 {
     /// <summary>Number of entries that a full cache compares, and the most that it removes of them.</summary>
     private const int SampleSize = 128, MaxRemoved = 32;
@@ -43,11 +41,8 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
 
     private static readonly UTF8Encoding StrictUtf8 = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
 
-    private readonly SemaphoreSlim _asynchronousTurn = new(1);
-    private readonly SemaphoreSlim _synchronousTurn = new(1);
-
-    // Number of turns that have failed because the cluster did not answer.
-    private int _unansweredTurns;
+    /// <summary>The objects of one tenant must share them. Otherwise each one evicts entries for the same lack of room.</summary>
+    public EvictionTurns Turns { get => field ?? Interlocked.CompareExchange(ref field, new(), null) ?? field; init; }
 
     /// <summary>Returns the tag whose invalidation a key stores; null for the key of an entry.</summary>
     public static string? TagOf(string key)
@@ -175,11 +170,11 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
     /// <summary>Like <see cref="SendAsync"/>. If the tenant is full, other entries make room.</summary>
     private async Task<bool> PutAsync(Put put, bool mayBlock, CancellationToken token)
     {
-        var turn = mayBlock ? _synchronousTurn : _asynchronousTurn;
+        var turn = mayBlock ? Turns.Synchronous : Turns.Asynchronous;
         var deadline = new RetryDeadline(tenant.Client.Executor, tenant.Client.Timeout);
         for (var isRepeated = false; ; isRepeated = true)
         {
-            var unansweredBefore = Volatile.Read(ref _unansweredTurns);
+            var unansweredBefore = Turns.Unanswered;
             try
             {
                 return await SendAsync(put, token).ConfigureAwait(false);
@@ -200,13 +195,13 @@ internal sealed class RaftKvCache(Tenant tenant, string keyPrefix, TimeProvider 
             try
             {
                 // During an outage each turn lasts a whole timeout. The waiting calls start again, so their timeouts pass side by side.
-                if (Volatile.Read(ref _unansweredTurns) != unansweredBefore)
+                if (Turns.Unanswered != unansweredBefore)
                     continue;
                 return await MakeRoomAndPutAsync(put, token).ConfigureAwait(false);
             }
             catch (RaftKvException e) when (e.IsOutage())
             {
-                Interlocked.Increment(ref _unansweredTurns);
+                Turns.CountUnanswered();
                 throw;
             }
             finally

@@ -10,5 +10,6 @@ public sealed class TenantCacheOptions
     public int MaxLocalTenants { get; init => field = Allowed.AtLeast(value, 1); } = 128;
 
     /// <summary>Maximum bytes of the local copies of one tenant, by their serialized length; at least 1. Defaults to 512 KiB.</summary>
+    /// <remarks>It also limits their number, to one for each 512 bytes.</remarks>
     public long MaxLocalBytesPerTenant { get; init => field = Allowed.AtLeast(value, 1L); } = 512 << 10;
 }

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.Caching.Memory;
@@ -25,6 +26,10 @@ internal sealed class TenantCaches(IServiceProvider services, IServiceCollection
     /// <summary>Time between two checks whether a cache is still in use.</summary>
     public static readonly TimeSpan IdleTime = TimeSpan.FromMinutes(5);
 
+    /// <summary>Memory of a short copy beside its value, which is all that <c>HybridCache</c> counts.</summary>
+    private const int CopyBytes = 512;
+
+    private readonly ConditionalWeakTable<object, EvictionTurns> _turns = [];
     private readonly Lock _gate = new();
     private readonly Dictionary<(string? Name, uint Id), LocalCache> _caches = [];
     private readonly TimeProvider _clock = services.GetService<TimeProvider>() ?? Ambient.Time;
@@ -43,7 +48,8 @@ internal sealed class TenantCaches(IServiceProvider services, IServiceCollection
         }
     }
 
-    public RaftKvCache CreateBackend(Tenant tenant) => new(tenant, RaftKvCache.DefaultPrefix, _clock);
+    public RaftKvCache CreateBackend(Tenant tenant) =>
+        new(tenant, RaftKvCache.DefaultPrefix, _clock) { Turns = _turns.GetOrAdd(tenant.Client.Keys.ByName, static _ => new()) };
 
     /// <summary>Returns the cache of a pinned tenant. No other tenant displaces it until the result is disposed.</summary>
     public async ValueTask<Use> UseAsync(Tenant tenant, CancellationToken cancellationToken)
@@ -80,7 +86,10 @@ internal sealed class TenantCaches(IServiceProvider services, IServiceCollection
         var watch = new CacheWatch(
             tenant, RaftKvCache.DefaultPrefix, new LocalCopies(memory), new LocalTags(new HybridCaches(() => [hybrid!], _logger)), _logger);
         var backend = new WatchedCache(CreateBackend(tenant), () => watch);
-        hybrid = (HybridCache)ActivatorUtilities.CreateInstance(new OwnServices(services, memory, backend), type);
+#pragma warning disable CA2000 // it holds nothing of its own
+        var counted = new CountedMemory(memory, Math.Max(1, options.MaxLocalBytesPerTenant / CopyBytes));
+#pragma warning restore CA2000
+        hybrid = (HybridCache)ActivatorUtilities.CreateInstance(new OwnServices(services, counted, backend), type);
         var cache = new LocalCache(key, hybrid);
         // The watch must not keep the execution context of the request that starts it.
         Ambient.Post(clock => FullHeap.Guard(RunAsync(cache, watch, clock)), tenant.Client.Clock);
@@ -156,12 +165,38 @@ internal sealed class TenantCaches(IServiceProvider services, IServiceCollection
         public long LastUse { get; set; }
     }
 
+    /// <summary>Limits the number of copies. An empty value has no size, so lookups of unknown keys could otherwise fill the heap.</summary>
+    private sealed class CountedMemory(MemoryCache memory, long maxCount) : IMemoryCache
+    {
+        public ICacheEntry CreateEntry(object key)
+        {
+            if (memory.Count > maxCount)
+                memory.Compact(0.5);
+            return memory.CreateEntry(key);
+        }
+
+        public bool TryGetValue(object key, out object? value) => memory.TryGetValue(key, out value);
+
+        public void Remove(object key) => memory.Remove(key);
+
+        public void Dispose()
+        {
+        }
+    }
+
     /// <summary>The services of the application, with the two caches of one tenant.</summary>
-    private sealed class OwnServices(IServiceProvider application, IMemoryCache memory, IDistributedCache backend) : IServiceProvider
+    private sealed class OwnServices(IServiceProvider application, IMemoryCache memory, IDistributedCache backend) : IKeyedServiceProvider
     {
         public object? GetService(Type serviceType) => serviceType == typeof(IMemoryCache) ? memory
             : serviceType == typeof(IDistributedCache) ? backend
             : serviceType == typeof(IServiceProvider) ? this
             : application.GetService(serviceType);
+
+        /// <summary>The application's options can name another backend, which all tenants would share.</summary>
+        public object? GetKeyedService(Type serviceType, object? serviceKey) =>
+            serviceType == typeof(IDistributedCache) ? backend : ((IKeyedServiceProvider)application).GetKeyedService(serviceType, serviceKey);
+
+        public object GetRequiredKeyedService(Type serviceType, object? serviceKey) =>
+            GetKeyedService(serviceType, serviceKey) ?? application.GetRequiredKeyedService(serviceType, serviceKey);
     }
 }

@@ -56,6 +56,20 @@ public sealed class TenantCacheTests : IAsyncLifetime
         Assert.Equal(["cache:k", "cache:plain"], await Tenants.Open("a").ScanAsync("").Select(e => e.Name).ToListAsync());
     }
 
+    [ApiFact]
+    public async Task Empty_values_cannot_fill_the_memory_and_scopes_share_their_evictions()
+    {
+        var instance = Start();
+        var (cache, other) = (Open(instance, "a"), Open(instance, "a"));
+        var local = new HybridCacheEntryOptions { Flags = HybridCacheEntryFlags.DisableDistributedCache };
+        await cache.Hybrid.SetAsync("k", "first", local);
+        Assert.Equal("first", await GetCopyAsync(cache));
+        for (var i = 0; i < 4000; i++)
+            await cache.Hybrid.SetAsync($"unknown {i}", "", local);
+        Assert.NotEqual("first", await GetCopyAsync(cache));
+        Assert.Same(((RaftKvCache)cache.Distributed).Turns, ((RaftKvCache)other.Distributed).Turns);
+    }
+
     [ApiTheory]
     [InlineData("set", "new")]
     [InlineData("remove", "made")]
