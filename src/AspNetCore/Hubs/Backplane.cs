@@ -11,7 +11,7 @@ namespace RaftKv.AspNetCore.Hubs;
 /// <remarks>While the node searches its cluster, there are no other nodes, and hubs reach only their own connections.</remarks>
 internal sealed class Backplane : IHostedLifecycleService, IDisposable
 {
-    private static readonly TimeSpan FlushTime = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan FlushTime = TimeSpan.FromSeconds(1), AttachInterval = TimeSpan.FromMilliseconds(20);
 
     /// <summary>The answer to each frame. A node without a backplane gives an empty one.</summary>
     private static readonly byte[] Understood = [1];
@@ -27,16 +27,22 @@ internal sealed class Backplane : IHostedLifecycleService, IDisposable
     private ulong _self;
     private bool _isDisposed;
 
-    public Backplane(ILoggerFactory loggers, RaftKvNode? node = null)
+    public Backplane(ILoggerFactory loggers, RaftKvNode? node = null, UnreadMessages? unread = null)
     {
         _node = node ?? throw new InvalidOperationException(
             "RaftKv's backplane for SignalR needs a node in this process: call Services.AddRaftKv. A client without data cannot use it.");
         (_loggers, _handler) = (loggers, new(Answer, OnAnswer));
         Logger = new ForgivingLoggerFactory(loggers).CreateLogger<Backplane>();
+        Unread = unread ?? UnreadMessages.OfProcess;
     }
 
     /// <summary>A logger that never throws.</summary>
     public ILogger Logger { get; }
+
+    public UnreadMessages Unread { get; }
+
+    /// <summary>The connection whose hub method runs.</summary>
+    public AsyncLocal<string?> CallerId { get; } = new();
 
     /// <summary>Sets the handler of a hub's envelopes. It gets the sending node, and returns true if it has found the envelope's target.</summary>
     public void Register(string hub, Func<ulong, Envelope, bool> handle) => _hubs[hub] = handle;
@@ -49,14 +55,30 @@ internal sealed class Backplane : IHostedLifecycleService, IDisposable
             PeerOf(peer).Sender.Enqueue(bytes, null);
     }
 
+    /// <summary>Like <see cref="Broadcast"/>. In a hub method, the task ends when the queues have room for its next message.</summary>
+    public Task BroadcastAsync(Envelope envelope)
+    {
+        var (bytes, canWait) = (envelope.Encode(), CallerId.Value is not null);
+        List<Task>? waits = null;
+        foreach (var peer in ListPeers())
+        {
+            if (PeerOf(peer).Sender.Enqueue(bytes, null, canWait) is { } room)
+                (waits ??= []).Add(room.Task);
+        }
+
+        return waits is null ? Task.CompletedTask : Task.WhenAll(waits);
+    }
+
     /// <summary>Queues an envelope for one node, and returns its outcome.</summary>
     public Task<Delivery> AskAsync(ulong peer, Envelope envelope) => AskAsync(peer, envelope.Encode());
 
     /// <summary>Sends an envelope for one connection to all other nodes. Returns the node that has the connection; null if none has.</summary>
-    /// <exception cref="IOException">No node has reported the connection, and some have not answered.</exception>
+    /// <exception cref="IOException">No node has reported the connection, and some have not answered or cannot be asked yet.</exception>
     public async Task<ulong?> AskOwnerAsync(Envelope envelope, CancellationToken cancellationToken)
     {
         var bytes = envelope.Encode();
+        if ((_runtime ?? Attach()) is null)
+            throw new IOException($"Connection {envelope.Targets[0]} is not at this instance, whose node has not joined its cluster yet.");
         var asked = ListPeers().Select(async peer => (Peer: peer, Delivery: await AskAsync(peer, bytes))).ToList();
         ulong? silent = null;
         await foreach (var answered in Task.WhenEach(asked).WithCancellation(cancellationToken))
@@ -105,8 +127,12 @@ internal sealed class Backplane : IHostedLifecycleService, IDisposable
 
     private async Task AttachAfterSearchAsync(CancellationToken cancellationToken)
     {
+        // The start goes on after the node has begun to answer its peers, and has no task for that moment.
+        var opened = _node.Lifecycle.OpenAsync(_loggers, cancellationToken);
+        while (!opened.IsCompleted && Attach() is null)
+            await opened.WaitAsync(AttachInterval, Ambient.Time, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         // The node's own service reports a failed start.
-        await _node.Lifecycle.OpenAsync(_loggers, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await opened.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         Attach();
     }
 

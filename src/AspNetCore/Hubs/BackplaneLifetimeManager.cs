@@ -16,9 +16,6 @@ internal sealed class BackplaneLifetimeManager<THub> : HubLifetimeManager<THub>
     private readonly ClientCalls _calls;
     private readonly IHubProtocol[] _protocols;
 
-    // The connection whose hub method runs.
-    private readonly AsyncLocal<string> _callerId = new();
-
     public BackplaneLifetimeManager(
         Backplane backplane, IHubProtocolResolver protocols, IOptions<HubOptions> globalOptions, IOptions<HubOptions<THub>> hubOptions)
     {
@@ -31,49 +28,52 @@ internal sealed class BackplaneLifetimeManager<THub> : HubLifetimeManager<THub>
     /// <summary>This method is not async, so that the caller's id flows into the rest of the connection.</summary>
     public override Task OnConnectedAsync(HubConnectionContext connection)
     {
-        _callerId.Value = connection.ConnectionId;
-        _connections.Add(new(connection, _backplane.Logger));
+        _backplane.CallerId.Value = connection.ConnectionId;
+        var local = new LocalConnection(connection, _backplane.Unread, _backplane.Logger);
+        _backplane.Unread.Add(local);
+        _connections.Add(local);
         return Task.CompletedTask;
     }
 
     public override Task OnDisconnectedAsync(HubConnectionContext connection)
     {
+        _connections.Find(connection.ConnectionId)?.TryEnd();
         _connections.Remove(connection.ConnectionId);
         return Task.CompletedTask;
     }
 
     public override Task SendAllAsync(string methodName, object?[] args, CancellationToken cancellationToken = default) =>
-        Send(EnvelopeKind.SendToAll, [], methodName, args);
+        Send(EnvelopeKind.SendToAll, [], methodName, args, null, cancellationToken);
 
     public override Task SendAllExceptAsync(
         string methodName, object?[] args, IReadOnlyList<string> excludedConnectionIds, CancellationToken cancellationToken = default) =>
-        Send(EnvelopeKind.SendToAll, [], methodName, args, excludedConnectionIds);
+        Send(EnvelopeKind.SendToAll, [], methodName, args, excludedConnectionIds, cancellationToken);
 
     /// <summary>A hub method waits for its own client, as it does for its result. So a client that reads nothing slows only itself.</summary>
     public override Task SendConnectionAsync(string connectionId, string methodName, object?[] args, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(connectionId);
         if (_connections.Find(connectionId) is not { } local)
-            return Send(EnvelopeKind.SendToConnections, [connectionId], methodName, args);
+            return Send(EnvelopeKind.SendToConnections, [connectionId], methodName, args, null, cancellationToken);
         var written = local.WriteAsync(new([Serialize(new InvocationMessage(methodName, args), local.Context.Protocol)]));
-        return connectionId == _callerId.Value ? written.WaitAsync(cancellationToken) : Task.CompletedTask;
+        return connectionId == _backplane.CallerId.Value ? written.WaitAsync(cancellationToken) : Task.CompletedTask;
     }
 
     public override Task SendConnectionsAsync(
         IReadOnlyList<string> connectionIds, string methodName, object?[] args, CancellationToken cancellationToken = default) =>
-        Send(EnvelopeKind.SendToConnections, connectionIds, methodName, args);
+        Send(EnvelopeKind.SendToConnections, connectionIds, methodName, args, null, cancellationToken);
 
     public override Task SendGroupAsync(string groupName, string methodName, object?[] args, CancellationToken cancellationToken = default) =>
-        Send(EnvelopeKind.SendToGroups, [groupName], methodName, args);
+        Send(EnvelopeKind.SendToGroups, [groupName], methodName, args, null, cancellationToken);
 
     public override Task SendGroupsAsync(
         IReadOnlyList<string> groupNames, string methodName, object?[] args, CancellationToken cancellationToken = default) =>
-        Send(EnvelopeKind.SendToGroups, groupNames, methodName, args);
+        Send(EnvelopeKind.SendToGroups, groupNames, methodName, args, null, cancellationToken);
 
     public override Task SendGroupExceptAsync(
         string groupName, string methodName, object?[] args, IReadOnlyList<string> excludedConnectionIds,
         CancellationToken cancellationToken = default) =>
-        Send(EnvelopeKind.SendToGroups, [groupName], methodName, args, excludedConnectionIds);
+        Send(EnvelopeKind.SendToGroups, [groupName], methodName, args, excludedConnectionIds, cancellationToken);
 
     /// <summary>Accepts null, which is the id of an anonymous user and addresses no connection.</summary>
     public override Task SendUserAsync(string userId, string methodName, object?[] args, CancellationToken cancellationToken = default) =>
@@ -81,7 +81,7 @@ internal sealed class BackplaneLifetimeManager<THub> : HubLifetimeManager<THub>
 
     public override Task SendUsersAsync(
         IReadOnlyList<string> userIds, string methodName, object?[] args, CancellationToken cancellationToken = default) =>
-        Send(EnvelopeKind.SendToUsers, [.. userIds.OfType<string>()], methodName, args);
+        Send(EnvelopeKind.SendToUsers, [.. userIds.OfType<string>()], methodName, args, null, cancellationToken);
 
     public override Task AddToGroupAsync(string connectionId, string groupName, CancellationToken cancellationToken = default) =>
         ChangeGroupAsync(EnvelopeKind.AddToGroup, connectionId, groupName, cancellationToken);
@@ -108,13 +108,15 @@ internal sealed class BackplaneLifetimeManager<THub> : HubLifetimeManager<THub>
 
     private SerializedMessage[] Serialize(HubMessage message) => Array.ConvertAll(_protocols, protocol => Serialize(message, protocol));
 
-    private Task Send(EnvelopeKind kind, IReadOnlyList<string> targets, string method, object?[] arguments, IReadOnlyList<string>? excluded = null)
+    private Task Send(
+        EnvelopeKind kind, IReadOnlyList<string> targets, string method, object?[] arguments, IReadOnlyList<string>? excluded,
+        CancellationToken cancellationToken)
     {
         var payloads = Serialize(new InvocationMessage(method, arguments));
         var envelope = new Envelope(_hub, kind) { Targets = targets, Excluded = excluded ?? [], Payloads = payloads };
-        _backplane.Broadcast(envelope);
+        var room = _backplane.BroadcastAsync(envelope);
         _connections.Deliver(envelope);
-        return Task.CompletedTask;
+        return room.WaitAsync(cancellationToken);
     }
 
     private Task ChangeGroupAsync(EnvelopeKind kind, string connectionId, string groupName, CancellationToken cancellationToken)

@@ -15,6 +15,6 @@ internal static partial class HubLog
     [LoggerMessage(103, LogLevel.Error, "hub connection {connection} is closed, because a message could not be written to it")]
     public static partial void WriteFailed(ILogger logger, string connection, Exception exception);
 
-    [LoggerMessage(104, LogLevel.Error, "a hub message of another node was dropped after an internal error")]
+    [LoggerMessage(104, LogLevel.Error, "hub messages from or for another node were dropped after an internal error")]
     public static partial void Defect(ILogger logger, Exception exception);
 }

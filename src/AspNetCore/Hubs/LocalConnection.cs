@@ -8,15 +8,18 @@ namespace RaftKv.AspNetCore.Hubs;
 /// SignalR queues the writes of a connection in their order, together with the results of hub methods. So this class only counts them.
 /// <para>Invariant: a connection that loses a message here gets no later one, and is closed (<c>BackplaneFaultTests</c>).</para>
 /// </remarks>
-internal sealed class LocalConnection(HubConnectionContext context, ILogger logger)
+internal sealed class LocalConnection(HubConnectionContext context, UnreadMessages all, ILogger logger)
 {
     public const int MaxUnreadBytes = 8 << 20;
 
     /// <summary>Memory of a waiting write besides its message.</summary>
     private const int WriteOverhead = 512;
 
+    private readonly Lock _gate = new();
     private long _unreadBytes;
-    private int _isClosed;
+    private volatile bool _isClosed;
+
+    public long UnreadBytes => Interlocked.Read(ref _unreadBytes);
 
     public HubConnectionContext Context => context;
 
@@ -29,21 +32,18 @@ internal sealed class LocalConnection(HubConnectionContext context, ILogger logg
     /// <summary>Queues a message before it returns. The task ends when the transport has taken the message, and never fails.</summary>
     public async Task WriteAsync(SerializedHubMessage message)
     {
-        if (Volatile.Read(ref _isClosed) != 0)
+        if (UnreadBytes >= MaxUnreadBytes)
+            CloseAsSlow();
+        if (_isClosed)
             return;
-        if (Interlocked.Read(ref _unreadBytes) is >= MaxUnreadBytes and var unread)
-        {
-            if (TryClose())
-                HubLog.SlowConnection(logger, context.ConnectionId, unread);
-            return;
-        }
-
         try
         {
             var cost = WriteOverhead + message.GetSerializedMessage(context.Protocol).Length;
-            Interlocked.Add(ref _unreadBytes, cost);
-            await context.WriteAsync(message);
-            Interlocked.Add(ref _unreadBytes, -cost);
+            Count(cost);
+            all.MakeRoom();
+            if (!_isClosed)
+                await context.WriteAsync(message);
+            Count(-cost);
         }
 #pragma warning disable CA1031 // the other connections must still get the message
         catch (Exception e)
@@ -54,9 +54,42 @@ internal sealed class LocalConnection(HubConnectionContext context, ILogger logg
         }
     }
 
+    public void CloseAsSlow()
+    {
+        if (UnreadBytes is > 0 and var unread && TryClose())
+            HubLog.SlowConnection(logger, context.ConnectionId, unread);
+    }
+
+    /// <summary>Takes no more messages, and leaves the sum of the process. Returns false if it has ended before.</summary>
+    public bool TryEnd()
+    {
+        lock (_gate)
+        {
+            if (_isClosed)
+                return false;
+            // Its writes end a little later. Until then, their bytes must not close further connections.
+            Count(-_unreadBytes);
+            _isClosed = true;
+        }
+
+        all.Remove(this);
+        return true;
+    }
+
+    private void Count(long bytes)
+    {
+        lock (_gate)
+        {
+            if (_isClosed)
+                return;
+            Interlocked.Add(ref _unreadBytes, bytes);
+            all.Count(bytes);
+        }
+    }
+
     private bool TryClose()
     {
-        if (Interlocked.Exchange(ref _isClosed, 1) != 0)
+        if (!TryEnd())
             return false;
         // Abort would tell the client not to reconnect.
         if (context.Features.Get<IConnectionLifetimeNotificationFeature>() is { } lifetime)

@@ -1,6 +1,8 @@
 using Microsoft.AspNetCore.SignalR;
+using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.AspNetCore.Hubs;
 using RaftKv.Engine;
+using RaftKv.Hosting;
 using RaftKv.Redis.Channels;
 using RaftKv.Redis.Peers;
 using RaftKv.Testing;
@@ -176,6 +178,96 @@ public sealed class BackplaneFaultTests : IAsyncLifetime
         Assert.False(sent.IsCompleted);
         await caller.ReadAsync();
         await sent;
+    }
+
+    [Fact]
+    public async Task Too_many_unread_bytes_in_all_close_the_connection_with_the_most()
+    {
+        _instances[0].Dispose();
+        var instance = _instances[0] = new(_cluster.Nodes[0], maxUnreadBytes: 6 * Long.Length);
+        var (most, few) = (await instance.ConnectAsync("most"), await instance.ConnectAsync("few"));
+        foreach (var id in "most most most most few few few few".Split(' '))
+            await instance.Hub.SendConnectionAsync(id, "long", [Long]);
+        await instance.Hub.SendConnectionAsync("few", "end", []);
+
+        Assert.True(most.ConnectionAborted.IsCancellationRequested);
+        Assert.Equal("long long long long", await few.ReadToEndAsync());
+        Assert.Equal([102], instance.Events);
+    }
+
+    [Fact]
+    public async Task A_batch_that_fails_is_unknown_and_the_sender_goes_on()
+    {
+        var sender = new PeerSender(_cluster.Nodes[0].Node.Runtime, _cluster.Nodes[0].Number, _cluster.Nodes[1].Number, _instances[0])
+        {
+            EncodeBatch = static (_, _, _) => throw new InsufficientMemoryException(),
+        };
+        for (var i = 0; i < 2; i++)
+        {
+            var delivery = new TaskCompletionSource<Delivery>(TaskCreationOptions.RunContinuationsAsynchronously);
+            sender.Enqueue([1], delivery);
+            Assert.Equal(Delivery.Unknown, await delivery.Task.WithPatience());
+        }
+    }
+
+    [Fact]
+    public async Task A_fast_hub_method_waits_for_an_instance_that_answers_and_loses_nothing()
+    {
+        var (hub, count) = (_instances[0].Hub, 2 * PeerSender.MaxQueuedBytes / Long.Length);
+        await hub.OnConnectedAsync(new HubPeer("caller", hub));
+        var read = _peers[1].ReadToEndAsync();
+        for (var i = 0; i < count; i++)
+            await hub.SendConnectionAsync("1", "long", [Long]);
+        await hub.SendConnectionAsync("1", "end", []);
+        Assert.Equal(count, (await read).Split(' ').Length);
+        Assert.Empty(_instances[0].Events);
+    }
+
+    [Fact]
+    public async Task A_fast_hub_method_does_not_wait_for_a_dead_instance()
+    {
+        var hub = _instances[0].Hub;
+        await hub.OnConnectedAsync(new HubPeer("caller", hub));
+        await _cluster.Nodes[2].KillAsync();
+        var began = Ambient.Time.GetTimestamp();
+        for (var i = 0; i < 8; i++)
+            await hub.SendGroupAsync("none", "long", [Long]);
+        Assert.InRange(Ambient.Time.GetElapsedTime(began).TotalSeconds, 0, 2);
+    }
+
+    [Fact]
+    public async Task A_full_queue_has_room_for_the_change_of_a_group()
+    {
+        var hub = _instances[0].Hub;
+        _cluster.Nodes[1].CutOff();
+        for (var sent = 0; sent < PeerSender.MaxQueuedBytes + (4 * Long.Length); sent += Long.Length)
+            await hub.SendGroupAsync("none", "long", [Long]);
+        var added = hub.AddToGroupAsync("1", "red");
+        _cluster.Nodes[1].Reconnect();
+        await added;
+        Assert.Contains(101, _instances[0].Events);
+    }
+
+    [Fact]
+    public async Task A_large_frame_gets_more_time_for_its_receipt()
+    {
+        var messages = _cluster.Nodes[1].Node.Runtime.Messages;
+        var answer = messages.QuestionReceived!;
+        messages.QuestionReceived = static _ => [1];
+        await _instances[0].Hub.SendConnectionAsync("1", "end", [Long, Long]);
+        await SecondsAsync(6.5);
+        messages.QuestionReceived = answer;
+        Assert.Empty(_instances[0].Events);
+        Assert.Equal("", await _peers[1].ReadToEndAsync());
+    }
+
+    [Fact]
+    public async Task A_remote_connection_cannot_join_a_group_before_the_node_has_started()
+    {
+        await using var node = new RaftKvNode(new RaftKvOptions { DataDirectory = "never-opened" });
+        using var backplane = new Backplane(NullLoggerFactory.Instance, node);
+        var envelope = new Envelope("hub", EnvelopeKind.AddToGroup) { Targets = ["1"], Subject = "red" };
+        await Assert.ThrowsAsync<IOException>(() => backplane.AskOwnerAsync(envelope, default));
     }
 
     [Fact]

@@ -14,9 +14,10 @@ internal sealed class HubInstance : ILoggerProvider, ILogger
 {
     private readonly ServiceProvider _services;
 
-    public HubInstance(TestNode node)
+    public HubInstance(TestNode node, long maxUnreadBytes = long.MaxValue)
     {
         var services = new ServiceCollection().AddLogging(logging => logging.AddProvider(this)).AddSingleton(node.Node);
+        services.AddSingleton(new UnreadMessages(maxUnreadBytes));
         _services = services.AddSignalR().AddRaftKv().Services.BuildServiceProvider();
         Assert.True(Backplane.StartAsync(default).IsCompletedSuccessfully);
     }
