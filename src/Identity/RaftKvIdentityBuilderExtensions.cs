@@ -1,6 +1,7 @@
 using System.Text.Json.Serialization.Metadata;
 using Microsoft.AspNetCore.Authentication.BearerToken;
 using Microsoft.AspNetCore.Authentication.Cookies;
+using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Identity;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
@@ -71,6 +72,7 @@ public static class RaftKvIdentityBuilderExtensions
             configure?.Invoke(set);
         });
         builder.Services.AddHttpContextAccessor()
+            .AddSingleton<IAuthorizationHandler, TenantAuthorization>()
             .AddSingleton<IValidateOptions<CookieAuthenticationOptions>, TenantTickets>()
             .AddSingleton<IValidateOptions<BearerTokenOptions>, TenantTickets>();
         return builder;

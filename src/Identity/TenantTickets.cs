@@ -7,6 +7,7 @@ using Microsoft.AspNetCore.Identity;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Identity;
 
@@ -48,19 +49,28 @@ internal sealed class TenantTickets(IHttpContextAccessor requests, IOptions<Iden
     private static async Task ValidateAsync(CookieValidatePrincipalContext context, Func<CookieValidatePrincipalContext, Task> validate)
     {
         var (http, tenant) = (context.HttpContext, context.Properties.GetString(TenantProperty));
-        if (tenant is not null && validate == SecurityStampValidator.ValidatePrincipalAsync && RequestTenant.Find(http.RequestServices) is null)
+        try
         {
-            // The resolver needs the user, whom the request gets only after this check.
-            await using var scope = http.RequestServices.CreateTenantScope(tenant);
-            await scope.ServiceProvider.GetRequiredService<ISecurityStampValidator>().ValidateAsync(context);
+            if (tenant is not null && validate == SecurityStampValidator.ValidatePrincipalAsync && !RequestTenant.IsDecided(http))
+            {
+                // The request's own services would keep the tenant, before the request has its user.
+                await using var scope = http.RequestServices.CreateTenantScope(tenant);
+                await scope.ServiceProvider.GetRequiredService<ISecurityStampValidator>().ValidateAsync(context);
+            }
+            else
+            {
+                await validate(context);
+            }
         }
-        else
+        catch (UnknownTenantException e) when (tenant is not null && !e.IsOfScope)
         {
-            await validate(context);
+            // The tenant was dropped.
+            context.RejectPrincipal();
+            await http.SignOutAsync(context.Scheme.Name);
         }
 
         // The check can have replaced the claims.
-        if (tenant is not null && context.Principal is { } user && !RequestTenant.TryEnter(http, tenant, user))
+        if (tenant is not null && context.Principal is { } user && !RequestTenant.TryAdmit(http, tenant, user))
             context.RejectPrincipal();
     }
 
@@ -73,11 +83,11 @@ internal sealed class TenantTickets(IHttpContextAccessor requests, IOptions<Iden
 
     private AuthenticationTicket Bind(AuthenticationTicket ticket, string? scheme)
     {
-        var services = requests.HttpContext?.RequestServices;
+        var http = requests.HttpContext;
         // The callback of an external provider can have one address for all customers.
         var tenant = FindOrigin(ticket.Principal)
-            ?? (NeedsTenant(scheme) ? services?.GetRequiredService<CurrentTenant>().Name
-                : scheme == IdentityConstants.ExternalScheme && services is not null ? RequestTenant.Find(services) : null);
+            ?? (NeedsTenant(scheme) ? http?.RequestServices.GetRequiredService<CurrentTenant>().Name
+                : scheme == IdentityConstants.ExternalScheme && http is not null ? RequestTenant.Find(http) : null);
         var properties = ticket.Properties.Clone();
         properties.SetString(TenantProperty, tenant);
         return new(ticket.Principal, properties, ticket.AuthenticationScheme);
@@ -86,7 +96,7 @@ internal sealed class TenantTickets(IHttpContextAccessor requests, IOptions<Iden
     private bool Accepts(AuthenticationTicket ticket, string? scheme, bool isFinal) =>
         ticket.Properties.GetString(TenantProperty) is not { } tenant ? !NeedsTenant(scheme)
         : requests.HttpContext is { } http
-            && (isFinal ? RequestTenant.TryEnter(http, tenant, ticket.Principal) : RequestTenant.WouldBe(http, tenant, ticket.Principal));
+            && (isFinal ? RequestTenant.TryAdmit(http, tenant, ticket.Principal) : RequestTenant.WouldBe(http, tenant, ticket.Principal));
 
     /// <summary>Stores the tenant in a ticket, and reads the ticket of another tenant as an invalid one.</summary>
     /// <param name="tickets">The owner.</param>

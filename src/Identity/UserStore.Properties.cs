@@ -114,9 +114,6 @@ internal sealed partial class UserStore<TUser, TRole>
     public Task<IList<UserPasskeyInfo>> GetPasskeysAsync(TUser user, CancellationToken _) =>
         Task.FromResult<IList<UserPasskeyInfo>>([.. user.Passkeys.Select(InfoOf)]);
 
-    public Task<UserPasskeyInfo?> FindPasskeyAsync(TUser user, byte[] credentialId, CancellationToken _) =>
-        Task.FromResult(user.Passkeys.Select(InfoOf).FirstOrDefault(passkey => passkey.CredentialId.SequenceEqual(credentialId)));
-
     public Task AddOrUpdatePasskeyAsync(TUser user, UserPasskeyInfo passkey, CancellationToken _) =>
         Task.FromResult(user.Passkeys = [.. OtherPasskeys(user, passkey.CredentialId), PasskeyOf(passkey)]);
 

@@ -43,6 +43,18 @@ internal sealed partial class UserStore<TUser, TRole>(Tenant tenant, IdentityErr
     public Task<TUser?> FindByPasskeyIdAsync(byte[] credentialId, CancellationToken cancellationToken) =>
         FindOnlyAsync(IndexNames.Passkey, Base64Url.EncodeToString(credentialId), _ => true, cancellationToken);
 
+    /// <summary>Returns null if another user has the id too. The framework's login finds the user by id, and then calls this method.</summary>
+    public async Task<UserPasskeyInfo?> FindPasskeyAsync(TUser user, byte[] credentialId, CancellationToken cancellationToken)
+    {
+        var id = Base64Url.EncodeToString(credentialId);
+        if (user.Passkeys.FirstOrDefault(own => own.Id == id) is not { } passkey)
+            return null;
+        if (!await Scan(IndexNames.Passkey, id, cancellationToken).AnyAsync(other => other.Id != user.Id, cancellationToken))
+            return InfoOf(passkey);
+        Records.ReportDuplicates(IndexNames.Passkey);
+        return null;
+    }
+
     public async Task<IList<TUser>> GetUsersForClaimAsync(Claim claim, CancellationToken cancellationToken) =>
         await Scan(IndexNames.Claim, claim.Value, cancellationToken)
             .Where(user => user.Claims.Any(own => own.Matches(claim))).ToListAsync(cancellationToken);

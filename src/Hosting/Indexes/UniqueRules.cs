@@ -1,4 +1,5 @@
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using Microsoft.Extensions.Logging;
 using RaftKv.Hosting.Transactions;
 
@@ -6,7 +7,12 @@ namespace RaftKv.Hosting.Indexes;
 
 /// <summary>Makes an index on one text refuse new duplicates, without a change of its entries. Persisted as JSON.</summary>
 /// <param name="Scope">A property of the same object that must be equal too, such as the provider of a login's key; null for none.</param>
-internal sealed record UniqueRule(IndexField? Scope);
+internal sealed record UniqueRule(IndexField? Scope)
+{
+    /// <summary>True from the storing of the rule until an instance has finished the search for older duplicates.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsUnchecked { get; init; }
+}
 
 /// <summary>Enforces and stores the <see cref="UniqueRule"/> of an index. See docs/inside/users.md.</summary>
 /// <remarks>
@@ -59,24 +65,35 @@ internal static partial class UniqueRules
     /// <summary>Stores the declared rules for the processes without a declaration, and reports the duplicates that a new rule finds.</summary>
     public static async Task StoreRulesAsync(this RecordStore store, DeclaredSet set)
     {
-        if (!Array.Exists(set.Indexes, wanted => wanted.Rule is not null)
-            || FindChanges((await store.ReadIndexesAsync(default, set.Stopping).ConfigureAwait(false)).Stored).Count == 0)
+        if (!Array.Exists(set.Indexes, wanted => wanted.Rule is not null))
             return;
-        var changed = await store.ChangeAsync(async transaction =>
+        var known = (await store.ReadIndexesAsync(default, set.Stopping).ConfigureAwait(false)).Stored;
+        foreach (var index in FindChanges(known).Count == 0 ? [] : await StoreAsync(FindChanges).ConfigureAwait(false))
+        {
+            known = known.With(index);
+            if (index.Rule is null)
+                set.RemovedRules[(store.Client.Name, index.Name)] = true;
+        }
+
+        // The rule comes first, so no duplicate arises behind the search. Its mark makes another instance repeat an interrupted search.
+        foreach (var wanted in set.Indexes)
+        {
+            if (FindReady(known, wanted) is not { Rule.IsUnchecked: true } index)
+                continue;
+            if (await store.ListDuplicatesAsync(new(store, set.Stopping), index).AnyAsync(set.Stopping).ConfigureAwait(false))
+                store.ReportDuplicates(index.Name);
+            await StoreAsync(stored => FindReady(stored, wanted) is { Rule: { IsUnchecked: true } rule } now
+                ? [now with { Rule = rule with { IsUnchecked = false } }] : []).ConfigureAwait(false);
+        }
+
+        async Task<List<IndexDefinition>> StoreAsync(Func<StoredIndexes, List<IndexDefinition>> find) => await store.ChangeAsync(async transaction =>
         {
             var stored = (await store.ReadIndexesAsync(transaction).ConfigureAwait(false)).Stored;
-            var changes = FindChanges(stored);
+            var changes = find(stored);
             if (changes.Count > 0)
                 store.PutBeyondQuota(transaction, store.Keys.Definitions, changes.Aggregate(stored, (all, index) => all.With(index)).ToBytes());
             return changes;
         }, set.Stopping).ConfigureAwait(false);
-        foreach (var index in changed)
-        {
-            if (index.Rule is null)
-                set.RemovedRules[(store.Client.Name, index.Name)] = true;
-            else if (await store.ListDuplicatesAsync(new(store, set.Stopping), index).AnyAsync(set.Stopping).ConfigureAwait(false))
-                store.ReportDuplicates(index.Name);
-        }
 
         List<IndexDefinition> FindChanges(StoredIndexes stored) =>
         [
@@ -85,7 +102,7 @@ internal static partial class UniqueRules
                let isOn = wanted.IsRuleOn?.Invoke()
                where index is not null
                    && (index.Rule is null ? isOn == true : isOn == false && !set.RemovedRules.ContainsKey((store.Client.Name, index.Name)))
-               select index with { Rule = isOn == true ? wanted.Rule : null },
+               select index with { Rule = isOn == true && wanted.Rule is { } rule ? rule with { IsUnchecked = true } : null },
         ];
     }
 

@@ -10,17 +10,38 @@ namespace RaftKv.Hosting;
 /// <remarks>Invariant: a resolver never leads to the default tenant, and no singleton gets a customer's (<c>TenantResolverTests</c>).</remarks>
 internal sealed class TenantScope
 {
-    private CurrentTenant? _given;
+    private CurrentTenant? _current;
+
+    /// <summary>Name of the tenant that the scope has; null until it is given or first asked for.</summary>
+    public string? InUse => _current?.Name;
+
+    /// <summary>The valid login of the scope's request, if any. The scope then gets that tenant or none.</summary>
+    public TenantLogin? Login { get; set; }
 
     public static void Register(IServiceCollection services, Func<IServiceProvider, string?>? resolve)
     {
         services.TryAddScoped(static _ => new TenantScope());
-        services.TryAddScoped(static scope => scope.GetRequiredService<TenantScope>()._given ?? Resolve(scope));
+        services.TryAddScoped(static scope => scope.GetRequiredService<TenantScope>().Resolve(scope));
         if (resolve is not null)
             services.AddSingleton(root => new Resolver(root, resolve));
     }
 
     public static bool HasResolver(IServiceProvider services) => services.GetService<Resolver>() is not null;
+
+    /// <summary>Returns the customer that the resolver names now, or null. It runs in a separate scope, so it decides nothing.</summary>
+    public static string? Probe(IServiceProvider services)
+    {
+        using var scope = services.CreateScope();
+        try
+        {
+            var name = ResolverOf(services).FindName(scope.ServiceProvider);
+            return name is not (null or "" or TenantRecord.Default) && TenantDirectory.IsName(name) ? name : null;
+        }
+        catch (UnknownTenantException)
+        {
+            return null;
+        }
+    }
 
     public static AsyncServiceScope Create(IServiceProvider services, CurrentTenant tenant)
     {
@@ -31,7 +52,7 @@ internal sealed class TenantScope
             throw new InvalidOperationException("A scope for a tenant needs the service CurrentTenant: call AddTenantResolver.");
         }
 
-        created._given = tenant;
+        created._current = tenant;
         return scope;
     }
 
@@ -47,14 +68,23 @@ internal sealed class TenantScope
         _ => throw UnknownTenantException.OfScope($"{source}'s name of the tenant is not 1 to 64 characters of A-Z a-z 0-9 _ . -"),
     };
 
-    private static CurrentTenant Resolve(IServiceProvider scope)
+    private static Resolver ResolverOf(IServiceProvider services) => services.GetService<Resolver>()
+        ?? throw new InvalidOperationException("Outside of a worker, CurrentTenant needs a resolver: call AddTenantResolver.");
+
+    private CurrentTenant Resolve(IServiceProvider scope)
     {
-        var resolver = scope.GetService<Resolver>()
-            ?? throw new InvalidOperationException("Outside of a worker, CurrentTenant needs a resolver: call AddTenantResolver.");
+        if (_current is not null)
+            return _current;
+        var resolver = ResolverOf(scope);
         // The container checks this only during development.
         if (ReferenceEquals(scope, resolver.Root))
             throw new InvalidOperationException("CurrentTenant needs a scope. A singleton would keep the first customer's tenant for all others.");
-        return Open(scope, resolver.FindName(scope), "the resolver");
+        var name = resolver.FindName(scope);
+        if (string.IsNullOrEmpty(name))
+            name = Login?.IsPending() == true ? Login.Tenant : null;
+        else if (Login is not null && name != Login.Tenant)
+            throw UnknownTenantException.OfScope("the resolver has named another tenant than that of the request's login");
+        return _current = Open(scope, name, "the resolver");
     }
 
     private static Tenant Pin(IServiceProvider scope, string name)
@@ -66,3 +96,8 @@ internal sealed class TenantScope
 
     private sealed record Resolver(IServiceProvider Root, Func<IServiceProvider, string?> FindName);
 }
+
+/// <summary>A valid login of a request.</summary>
+/// <param name="Tenant">Name of the tenant that has issued it.</param>
+/// <param name="IsPending">True while the request has no user. The login then stands in for a resolver that names no tenant.</param>
+internal sealed record TenantLogin(string Tenant, Func<bool> IsPending);

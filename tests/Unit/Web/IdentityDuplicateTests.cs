@@ -99,6 +99,7 @@ public sealed class IdentityDuplicateTests
         Assert.Equal(
             [(index, "u1", "u0"), (index, "u2", "u0")], (await old.VerifyIndexesAsync()).Duplicates.Select(d => (d.Index, d.Key, d.OtherKey)));
         Assert.Null(await FindAsync());
+        Assert.Null(await users.GetPasskeyAsync((await users.FindByIdAsync("u2"))!, [1]));
         for (var guess = 0; guess < 5; guess++)
             Assert.Equal(401, (await service.SendAsync("/login", new { email = "u1", password = "wrong" })).Status);
         Assert.Equal("LockedOut", (await service.SendAsync("/login", new { email = "u1", password = Password }))["detail"]);
@@ -117,10 +118,27 @@ public sealed class IdentityDuplicateTests
         await Succeeds(users.DeleteAsync((await users.FindByIdAsync("u0"))!));
         await Succeeds(users.DeleteAsync((await users.FindByIdAsync("u1"))!));
         Assert.Equal("u2", (await FindAsync())?.Id);
+        Assert.Equal(index == "passkey", await users.GetPasskeyAsync((await users.FindByIdAsync("u2"))!, [1]) is not null);
         Assert.True((await old.VerifyIndexesAsync()).IsConsistent);
 
         Task<TestUser?> FindAsync() => index == "email" ? users.FindByEmailAsync("same@example.com")
             : index == "login" ? users.FindByLoginAsync("north", "42") : users.FindByPasskeyIdAsync([1]);
+    }
+
+    [Fact]
+    public async Task An_instance_repeats_the_search_for_duplicates_that_another_has_not_finished()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        await StoreAsVersion6Async(cluster, "email", 2);
+        var tenant = TenantOf(cluster);
+        var stored = JsonNode.Parse((await tenant.GetAsync(Definitions))!.Value.Text)!;
+        stored["indexes"]!.AsArray().Single(index => (string?)index!["name"] == "email")!["rule"] =
+            new JsonObject { ["scope"] = null, ["isUnchecked"] = true };
+        await tenant.PutAsync(Definitions, stored.ToJsonString());
+        await using var service = await StartAsync(cluster.Nodes[0]);
+        await HasRulesAsync(tenant, 3);
+        Assert.Contains(
+            cluster.Nodes[0].Tenant.Client.Context.Problems.List(), p => p.Service == $"index email of the records {Prefix} of tenant {Accounts}");
     }
 
     [Fact]
@@ -203,7 +221,8 @@ public sealed class IdentityDuplicateTests
         node.Node.ImportAsync(new MemoryStream(lines), new() { Tenant = tenant });
 
     private static Task HasRulesAsync(Tenant tenant, int count) =>
-        Wait.UntilAsync(async () => (await tenant.GetAsync(Definitions))?.Text.Split("\"rule\"").Length == count + 1);
+        Wait.UntilAsync(async () => (await tenant.GetAsync(Definitions))?.Text is { } text
+            && text.Split("\"rule\"").Length == count + 1 && !text.Contains("nchecked", StringComparison.Ordinal));
 
     /// <summary>Stores users that share a value, under the indexes of version 0.6.</summary>
     private static async Task<RecordSet<TestUser>> StoreAsVersion6Async(TestCluster cluster, string index, int count)

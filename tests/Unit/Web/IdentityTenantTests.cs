@@ -2,6 +2,7 @@ using System.Security.Claims;
 using Microsoft.AspNetCore.Authentication;
 using Microsoft.AspNetCore.Authentication.BearerToken;
 using Microsoft.AspNetCore.Authentication.Cookies;
+using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Identity;
@@ -151,6 +152,32 @@ public sealed class IdentityTenantTests
         Assert.Equal("True False", (await site.SendAsync("/both", null, await site.CookieAsync("copy"), await site.BearerAsync("acme"))).Body);
     }
 
+    [Theory]
+    [InlineData("/acme")]
+    [InlineData("")]
+    public async Task A_cookie_does_not_give_its_tenant_to_the_user_of_another_scheme(string path)
+    {
+        await using var site = await Site.StartAsync(prefersUser: true, checksStamps: true);
+        var cookie = await site.CookieAsync("acme");
+        Assert.Equal("acme", (await site.SendAsync($"{path}/orders?token=acme", null, cookie)).Body);
+        Assert.Equal(403, (await site.SendAsync($"{path}/orders?token=copy", null, cookie)).Status);
+        Assert.Equal(403, (await site.SendAsync($"{path}/orders?token=copy&early=1", null, cookie)).Status);
+        site.Time.Now += TimeSpan.FromDays(30);
+        Assert.Equal("copy", (await site.SendAsync($"{path}/orders?token=copy", null, cookie)).Body);
+        Assert.Equal(403, (await site.SendAsync("/acme/orders?token=copy&early=1")).Status);
+    }
+
+    [Fact]
+    public async Task The_cookie_of_a_dropped_tenant_is_deleted()
+    {
+        await using var site = await Site.StartAsync(prefersUser: true, checksStamps: true);
+        var cookie = await site.CookieAsync("acme");
+        await site.Cluster.Nodes[0].Node.Tenants.DropAsync("acme");
+        var answer = await site.SendAsync("/home", null, cookie);
+        Assert.Equal("nobody", answer.Body);
+        Assert.Equal($".AspNetCore.{IdentityConstants.ApplicationScheme}=", CookiesOf(answer).Item2);
+    }
+
     [Fact]
     public async Task A_scheme_of_the_application_is_bound_only_for_the_users_of_a_customer()
     {
@@ -181,7 +208,7 @@ public sealed class IdentityTenantTests
 
     private sealed record Site(TestCluster Cluster, MemoryService Service, ManualTime Time) : IAsyncDisposable
     {
-        private const string Own = "own";
+        private const string Own = "own", Token = "token";
 
         public static async Task<Site> StartAsync(bool prefersUser = false, bool checksStamps = false)
         {
@@ -199,7 +226,13 @@ public sealed class IdentityTenantTests
             void Configure(IServiceCollection services)
             {
                 AddIdentity(services).AddRaftKvTenantStores(Json).AddClaimsPrincipalFactory<CustomerClaims>();
-                services.AddAuthentication().AddCookie(Own);
+                services.AddAuthentication().AddCookie(Own).AddBearerToken(Token, o => o.Events.OnMessageReceived = context =>
+                {
+                    // Stands for the application's JWT.
+                    context.Principal = new(new ClaimsIdentity([new("customer", context.Request.Query[Token].ToString())], Token));
+                    context.Success();
+                    return Task.CompletedTask;
+                });
                 services.ConfigureAll<CookieAuthenticationOptions>(o => o.TimeProvider = time)
                     .ConfigureAll<BearerTokenOptions>(o => o.TimeProvider = time)
                     .Configure<SecurityStampValidatorOptions>(o =>
@@ -231,12 +264,20 @@ public sealed class IdentityTenantTests
 
         private static void Map(WebApplication app)
         {
-            app.UseAuthentication().UseAuthorization();
+            app.UseAuthentication().Use((http, next) =>
+            {
+                if (http.Request.Query.ContainsKey("early"))
+                    http.RequestServices.GetRequiredService<CurrentTenant>();
+                return next(http);
+            }).UseAuthorization();
+            app.MapGet("/home", (ClaimsPrincipal user) => user.Identity?.Name ?? "nobody");
             var (customer, stranger) = (app.MapGroup("/{customer}"), new ClaimsPrincipal(new ClaimsIdentity([new("id", "42")], "north")));
             customer.MapIdentityApi<TestUser>();
             foreach (var routes in new[] { app.MapGroup(""), customer })
             {
                 routes.MapGet("/who", (ClaimsPrincipal user, CurrentTenant tenant) => $"{user.Identity?.Name ?? "nobody"} at {tenant.Name}");
+                routes.MapGet("/orders", (CurrentTenant tenant) => tenant.Name)
+                    .RequireAuthorization(new AuthorizeAttribute { AuthenticationSchemes = Token });
                 routes.MapGet("/callback", () => Results.SignIn(stranger, null, IdentityConstants.ExternalScheme));
             }
 
