@@ -1,12 +1,14 @@
 using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Identity;
 using Microsoft.AspNetCore.Mvc;
+using Microsoft.Extensions.Options;
 
 namespace RaftKv.Identity;
 
 /// <summary>Fails each policy of an endpoint if the request's final user belongs to another tenant than the request.</summary>
 /// <remarks>Invariant: a tenant that was decided before the last scheme ran serves no user of another (<c>IdentityTenantTests</c>).</remarks>
-internal sealed class TenantAuthorization(IHttpContextAccessor requests) : IAuthorizationHandler
+internal sealed class TenantAuthorization(IHttpContextAccessor requests, IOptions<IdentityOptions> identity) : IAuthorizationHandler
 {
     public Task HandleAsync(AuthorizationHandlerContext context)
     {
@@ -19,6 +21,9 @@ internal sealed class TenantAuthorization(IHttpContextAccessor requests) : IAuth
         };
         if (http is not null && RequestTenant.HasConflict(http))
             context.Fail(new(this, "With this user, the resolver does not name the tenant of the request."));
+        // A policy with several schemes merges their roles.
+        if (TenantTickets.FindOrigins(context.User, identity.Value).Count() > 1)
+            context.Fail(new(this, "The user has the logins of two tenants."));
         return Task.CompletedTask;
     }
 }

@@ -28,6 +28,11 @@ internal sealed class TenantTickets(IHttpContextAccessor requests, IOptions<Iden
     /// <summary>Returns the security stamp that Identity sees. Its tokens depend on that stamp, so a copy of the user refuses them.</summary>
     public static string BindStamp(string stamp, string tenant) => $"{stamp}{Separator}{tenant}";
 
+    /// <summary>Returns the tenants from whose stores the identities of a principal were made.</summary>
+    public static IEnumerable<string> FindOrigins(ClaimsPrincipal user, IdentityOptions options) =>
+        user.FindAll(options.ClaimsIdentity.SecurityStampClaimType).Select(static claim => claim.Value.Split(Separator))
+            .Where(static parts => parts.Length > 1).Select(static parts => parts[^1]).Distinct();
+
     public ValidateOptionsResult Validate(string? name, CookieAuthenticationOptions options)
     {
         if (options.TicketDataFormat is { } format)
@@ -77,15 +82,11 @@ internal sealed class TenantTickets(IHttpContextAccessor requests, IOptions<Iden
     private static bool NeedsTenant(string? scheme) => scheme == IdentityConstants.ApplicationScheme || scheme == IdentityConstants.BearerScheme
         || scheme == IdentityConstants.TwoFactorUserIdScheme || scheme == IdentityConstants.TwoFactorRememberMeScheme;
 
-    /// <summary>Returns the tenant from whose store a principal was made; null if it has no bound stamp.</summary>
-    private string? FindOrigin(ClaimsPrincipal user) =>
-        user.FindFirstValue(identity.Value.ClaimsIdentity.SecurityStampClaimType)?.Split(Separator) is [_, .., var tenant] ? tenant : null;
-
     private AuthenticationTicket Bind(AuthenticationTicket ticket, string? scheme)
     {
         var http = requests.HttpContext;
         // The callback of an external provider can have one address for all customers.
-        var tenant = FindOrigin(ticket.Principal)
+        var tenant = FindOrigins(ticket.Principal, identity.Value).FirstOrDefault()
             ?? (NeedsTenant(scheme) ? http?.RequestServices.GetRequiredService<CurrentTenant>().Name
                 : scheme == IdentityConstants.ExternalScheme && http is not null ? RequestTenant.Find(http) : null);
         var properties = ticket.Properties.Clone();

@@ -167,6 +167,18 @@ public sealed class IdentityTenantTests
         Assert.Equal(403, (await site.SendAsync("/acme/orders?token=copy&early=1")).Status);
     }
 
+    [Theory]
+    [InlineData("acme", true)]
+    [InlineData("copy", false)]
+    public async Task No_policy_admits_the_merged_users_of_two_customers(string second, bool isAdmitted)
+    {
+        await using var site = await Site.StartAsync(prefersUser: true);
+        var claim = new IdentityOptions().ClaimsIdentity.SecurityStampClaimType;
+        var user = new ClaimsPrincipal(new[] { "acme", second }.Select(tenant => new ClaimsIdentity([new(claim, $"stamp@{tenant}")], "test")));
+        var policy = new AuthorizationPolicyBuilder().RequireAuthenticatedUser().Build();
+        Assert.Equal(isAdmitted, (await site.Service.Get<IAuthorizationService>().AuthorizeAsync(user, policy)).Succeeded);
+    }
+
     [Fact]
     public async Task The_cookie_of_a_dropped_tenant_is_deleted()
     {
