@@ -25,6 +25,16 @@ internal sealed class LocalTags(HybridCaches caches)
 
     public HybridCaches Caches => caches;
 
+    /// <summary>Number of used tags.</summary>
+    public int Count
+    {
+        get
+        {
+            lock (_gate)
+                return _times.Count;
+        }
+    }
+
     /// <summary>Number of invalidations of used tags so far.</summary>
     public long Invalidations => Volatile.Read(ref _invalidations);
 

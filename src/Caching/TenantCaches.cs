@@ -29,6 +29,8 @@ internal sealed class TenantCaches(IServiceProvider services, IServiceCollection
     /// <summary>Memory of a short copy beside its value, which is all that <c>HybridCache</c> counts.</summary>
     private const int CopyBytes = 512;
 
+    private const int TagsPerCopy = 4, FewTags = 256;
+
     private readonly ConditionalWeakTable<object, EvictionTurns> _turns = [];
     private readonly Lock _gate = new();
     private readonly Dictionary<(string? Name, uint Id), LocalCache> _caches = [];
@@ -47,6 +49,8 @@ internal sealed class TenantCaches(IServiceProvider services, IServiceCollection
                 return _caches.Count;
         }
     }
+
+    private long MaxCopies => Math.Max(1, options.MaxLocalBytesPerTenant / CopyBytes);
 
     public RaftKvCache CreateBackend(Tenant tenant) =>
         new(tenant, RaftKvCache.DefaultPrefix, _clock) { Turns = _turns.GetOrAdd(tenant.Client.Keys.ByName, static _ => new()) };
@@ -83,14 +87,14 @@ internal sealed class TenantCaches(IServiceProvider services, IServiceCollection
         var memory = new MemoryCache(new MemoryCacheOptions { SizeLimit = options.MaxLocalBytesPerTenant });
 #pragma warning restore CA2000
         HybridCache? hybrid = null;
-        var watch = new CacheWatch(
-            tenant, RaftKvCache.DefaultPrefix, new LocalCopies(memory), new LocalTags(new HybridCaches(() => [hybrid!], _logger)), _logger);
+        var tags = new LocalTags(new HybridCaches(() => [hybrid!], _logger));
+        var watch = new CacheWatch(tenant, RaftKvCache.DefaultPrefix, new LocalCopies(memory), tags, _logger);
         var backend = new WatchedCache(CreateBackend(tenant), () => watch);
 #pragma warning disable CA2000 // it holds nothing of its own
-        var counted = new CountedMemory(memory, Math.Max(1, options.MaxLocalBytesPerTenant / CopyBytes));
+        var counted = new CountedMemory(memory, MaxCopies);
 #pragma warning restore CA2000
         hybrid = (HybridCache)ActivatorUtilities.CreateInstance(new OwnServices(services, counted, backend), type);
-        var cache = new LocalCache(key, hybrid);
+        var cache = new LocalCache(key, hybrid, tags);
         // The watch must not keep the execution context of the request that starts it.
         Ambient.Post(clock => FullHeap.Guard(RunAsync(cache, watch, clock)), tenant.Client.Clock);
         return cache;
@@ -127,6 +131,9 @@ internal sealed class TenantCaches(IServiceProvider services, IServiceCollection
         {
             cache.Calls--;
             cache.LastUse = ++_lastUse;
+            // HybridCache never forgets a tag, so only a new cache frees them.
+            if (cache.Tags.Count > FewTags + (TagsPerCopy * MaxCopies))
+                Remove(cache);
             // HybridCache may still be writing the value of this call, and the end of the watch would discard that value.
             while (_caches.Count > options.MaxLocalTenants
                 && _caches.Values.Where(other => other.Calls == 0 && other != cache).MinBy(static other => other.LastUse) is { } oldest)
@@ -150,11 +157,13 @@ internal sealed class TenantCaches(IServiceProvider services, IServiceCollection
     }
 
     /// <summary>The cache of one tenant. Changed under the lock.</summary>
-    internal sealed class LocalCache((string? Name, uint Id) key, HybridCache hybrid)
+    internal sealed class LocalCache((string? Name, uint Id) key, HybridCache hybrid, LocalTags tags)
     {
         public (string? Name, uint Id) Key => key;
 
         public HybridCache Hybrid => hybrid;
+
+        public LocalTags Tags => tags;
 
         public TaskCompletionSource Removed { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 

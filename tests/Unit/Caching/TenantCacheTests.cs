@@ -70,6 +70,23 @@ public sealed class TenantCacheTests : IAsyncLifetime
         Assert.Same(((RaftKvCache)cache.Distributed).Turns, ((RaftKvCache)other.Distributed).Turns);
     }
 
+    [ApiFact]
+    public async Task A_cache_with_many_tags_begins_anew()
+    {
+        var instance = Start();
+        var (cache, tenant) = (Open(instance, "a"), Tenants.Open("a").Pin());
+        var first = await FindAsync();
+        for (var i = 0; i < 50; i++)
+            await cache.Hybrid.GetOrCreateAsync($"{i}", _ => ValueTask.FromResult(""), tags: Enumerable.Range(100 * i, 100).Select(n => $"{n}"));
+        Assert.NotSame(first, await FindAsync());
+
+        async Task<HybridCache> FindAsync()
+        {
+            using var use = await instance.GetRequiredService<TenantCaches>().UseAsync(tenant, default);
+            return use.Cache;
+        }
+    }
+
     [ApiTheory]
     [InlineData("set", "new")]
     [InlineData("remove", "made")]
