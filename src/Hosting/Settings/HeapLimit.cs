@@ -11,7 +11,7 @@ internal static class HeapLimit
 {
     /// <summary>
     /// Compiled code, the runtime, the smallest pages of a store, and sockets. With more, 256 MiB would no longer hold the default budget beside
-    /// the 96 MiB that the guide leaves to an application.
+    /// the 96 MiB that version 0.6 has promised to an application.
     /// </summary>
     private const long OutsideBytes = 96L << 20;
 
