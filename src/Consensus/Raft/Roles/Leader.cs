@@ -15,8 +15,8 @@ namespace RaftKv.Consensus.Raft;
 /// nothing (LeaderLeaseTests).
 /// Invariant: there is at most one configuration change at a time, and none before an entry of the term is committed
 /// (TranscriptTests: one_change_at_a_time).
-/// Invariant: leadership is transferred only after the first commit of the term. Then no older lease can exist, and
-/// the next leader need not wait for one (LeaderLeaseTests).
+/// Invariant: leadership is transferred only when no older lease can exist, so the next leader need not wait for one. A
+/// transfer needs no commit, because a leader whose disk hangs may be unable to commit (LeaderLeaseTests).
 /// </summary>
 internal sealed class Leader
 {
@@ -339,6 +339,8 @@ internal sealed class Leader
         if (!CanCommit && _state.Now >= _oldLeaseUntil)
         {
             _oldLeaseUntil = long.MinValue;
+            if (Replicator.ProgressOf(_transfer.Target) is { } target)
+                SendTimeoutNow(target);
             AdvanceCommit();
         }
 
@@ -444,13 +446,11 @@ internal sealed class Leader
         if (reached <= Log.CommitIndex || Log.TermAt(reached) != _state.Term)
             return;
         _uncommitted.Release(Log.PayloadBytes(Math.Max(Log.CommitIndex, FirstIndex), reached));
-        var (isFirst, mightRead) = (!HasCommittedInTerm, CanRead);
+        var mightRead = CanRead;
         _state.CommitTo(reached);
         Replicator.HasWork = true;
         if (CanRead && !mightRead)
             ResumeLease();
-        if (isFirst && Replicator.ProgressOf(_transfer.Target) is { } target)
-            SendTimeoutNow(target);
 
         if (_state.IsConfigurationCommitted)
             OnConfigurationCommitted();
@@ -497,7 +497,7 @@ internal sealed class Leader
 
     private void SendTimeoutNow(FollowerProgress progress)
     {
-        if (_transfer.Target != progress.Id || _transfer.IsTimeoutNowSent || progress.MatchIndex != Log.LastIndex || !HasCommittedInTerm)
+        if (_transfer.Target != progress.Id || _transfer.IsTimeoutNowSent || progress.MatchIndex != Log.LastIndex || !CanCommit)
             return;
         _transfer.IsTimeoutNowSent = true;
         _lease.EndForTerm();

@@ -19,6 +19,9 @@ public abstract class CoreFixture
         Node = new RaftCore(options, _disk.Recover(), storage?.Invoke(_disk) ?? _disk, seed: 1, now: 0);
     }
 
+    /// <summary>Set to true to confirm no further write.</summary>
+    protected bool DiskHangs { get; set; }
+
     protected RaftCore Node { get; }
 
     /// <summary>Effects of the latest input.</summary>
@@ -69,7 +72,7 @@ public abstract class CoreFixture
                 OnSent(message);
             if (Effects.Committed.Count > 0)
                 Node.OnApplied(Effects.Committed[^1].Index);
-            if (Effects.Token is not { } token)
+            if (Effects.Token is not { } token || DiskHangs)
                 continue;
             _disk.Write(token, Effects.HardState, Effects.Entries);
             Node.OnWritesDurable(_disk.SyncOne(), Now);

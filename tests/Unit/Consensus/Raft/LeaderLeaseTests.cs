@@ -30,13 +30,28 @@ public class LeaderLeaseTests : CoreFixture
     /// After a transfer the next leader does not wait. That is safe only if no lease of an earlier leader can exist.
     /// </summary>
     [Fact]
-    public void Transfers_leadership_only_after_its_first_commit()
+    public void Transfers_leadership_only_after_the_end_of_an_older_lease()
     {
         BeElected(by: 2, leaseRemaining: 7 * Millisecond);
         Assert.True(Node.TransferLeadership(2, 0));
         Step(new AppendAccepted { From = 2, To = 1, Term = 1, MatchIndex = 1 }, 1 * Millisecond);
         Assert.Empty(Effects.Messages.OfType<TimeoutNow>());
         Tick(7 * Millisecond);
+        Assert.Single(Effects.Messages.OfType<TimeoutNow>());
+    }
+
+    /// <summary>The third replica may need a snapshot, so the group can commit nothing until another replica leads.</summary>
+    [Fact]
+    public void Transfers_leadership_without_a_commit_while_its_disk_hangs()
+    {
+        Node.Campaign(Now);
+        Step(new PreVoteResponse { From = 2, To = 1, Term = 1, IsGranted = true });
+        DiskHangs = true;
+        Step(new VoteResponse { From = 2, To = 1, Term = 1, IsGranted = true });
+        Acknowledge(from: 2, index: 1);
+        Assert.Equal((RaftRole.Leader, 0UL), (Node.Role, Node.CommitIndex));
+        Assert.True(Node.TransferLeadership(2, Now));
+        Pump();
         Assert.Single(Effects.Messages.OfType<TimeoutNow>());
     }
 
