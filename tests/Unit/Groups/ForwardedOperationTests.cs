@@ -618,7 +618,7 @@ public class ForwardedOperationTests
         node.Shard.RunTurn();
         node.HearAnswer(Leader, Assert.Single(node.TakeForwards(Leader)).Request, ForwardAnswer.Done, Result(ResultStatus.Ok, 7));
         Assert.Equal((7UL, 1UL), IdentityOf(Assert.Single(node.TakeForwards(Leader)).Command));
-        node.Hear(new Heartbeat { From = 3, To = 1, Term = 6, CommitIndex = 0, SentAt = node.Now });
+        node.Hear(new Heartbeat { From = 3, To = 1, Term = 6, CommitIndex = 0, LastIndex = 9, SentAt = node.Now });
         node.Run(20);
         var again = Assert.Single(node.TakeForwards(3));
         Assert.Equal((7UL, 1UL), IdentityOf(again.Command));
@@ -712,6 +712,59 @@ public class ForwardedOperationTests
         var put = node.Write("k", "v");
         node.HearAnswer(Leader, sent[CommandKind.RenewLock], ForwardAnswer.Done, Result(ResultStatus.Ok, 8));
         Assert.Equal((OperationStatus.Completed, OperationStatus.Unavailable), (renewal.Status, put.Status));
+    }
+
+    /// <summary>A replica can wait for minutes for its snapshot. Only its first read waits to find that out.</summary>
+    [Fact]
+    public void A_replica_that_is_behind_forwards_reads_at_once_until_it_has_caught_up()
+    {
+        using var node = Follower();
+        Apply(1);
+        node.Read("a");
+        node.Shard.RunTurn();
+        node.Hear(new ReadIndexResponse { From = Leader, To = 1, Term = 5, Context = Assert.Single(Asked(node)).Context, Index = 2 });
+        Lead(node, 360);
+        node.HearAnswer(Leader, Assert.Single(node.TakeForwards(Leader)).Request, ForwardAnswer.Done, Result(ResultStatus.NotFound, 0));
+
+        node.Read("a");
+        node.Shard.RunTurn();
+        node.HearAnswer(Leader, Assert.Single(node.TakeForwards(Leader)).Request, ForwardAnswer.Done, Result(ResultStatus.NotFound, 0));
+
+        Apply(2);
+        node.Read("a");
+        node.Shard.RunTurn();
+        Assert.Single(Asked(node));
+
+        void Apply(ulong index)
+        {
+            node.Hear(new AppendEntries
+            {
+                From = Leader, To = 1, Term = 5, PreviousIndex = index - 1, PreviousTerm = index == 1 ? 0UL : 5, CommitIndex = index,
+                Entries = [new LogEntry(index, 5, EntryKind.NoOp, 0, Array.Empty<byte>())]
+            });
+            node.Run(1);
+        }
+    }
+
+    [Fact]
+    public void A_replica_whose_log_does_not_match_its_new_leader_forwards_reads()
+    {
+        using var node = Follower();
+        node.Hear(new AppendEntries
+        {
+            From = Leader, To = 1, Term = 5, PreviousIndex = 0, PreviousTerm = 0, CommitIndex = 1,
+            Entries = [new LogEntry(1, 5, EntryKind.NoOp, 0, Array.Empty<byte>())]
+        });
+        node.Run(1);
+        node.Hear(new AppendEntries { From = 3, To = 1, Term = 6, PreviousIndex = 9, PreviousTerm = 5, CommitIndex = 9, Entries = [] });
+        node.Read("a");
+        for (var passed = 0; passed < 400; passed += 20)
+        {
+            node.Hear(new Heartbeat { From = 3, To = 1, Term = 6, CommitIndex = 0, LastIndex = 9, SentAt = node.Now });
+            node.Run(20);
+        }
+
+        Assert.Single(node.TakeForwards(3));
     }
 
     /// <summary>The later read may follow a write that the earlier read index does not cover.</summary>

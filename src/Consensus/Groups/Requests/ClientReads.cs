@@ -20,7 +20,7 @@ namespace RaftKv.Consensus.Groups.Requests;
 /// <remarks>
 /// Under the leader lease a read is served at once. Otherwise all new reads share one read index (Raft thesis, 6.4):
 /// the leader confirms it, and this replica serves the reads when it has applied that index. If this node cannot apply
-/// entries, because its disk is full or hangs, the reads are forwarded to the leader.
+/// entries, because its disk is full or hangs, or if it is far behind, the reads are forwarded to the leader.
 /// Invariant: a read is served under a read index that was requested after the read was submitted, in this run of the
 /// process, or under a lease that is valid after that (simulation).
 /// Invariant: a read is completed once, also if the store fails while it is served together with others
@@ -85,6 +85,12 @@ internal sealed class ClientReads
     // Bytes that the read which is being served has touched.
     private long _touchedBytes;
     private long _forwardNotBefore = long.MinValue;
+
+    // The latest read index that this replica did not apply in time. Until it has, new reads would be late as well.
+    private ulong _lateIndex;
+
+    // Time since which the replica could not request a read index; null if the last request has left.
+    private long? _unableSince;
 
     public ClientReads(IReplicaAccess replica, ShardContext context, DiskReads disk)
     {
@@ -175,7 +181,8 @@ internal sealed class ClientReads
             return;
         }
 
-        if ((_replica.RefusalOfProposals is not null || _view.IsNew || Leader == 0) && _forwarded.CanForward)
+        var isBehind = _replica.RefusalOfProposals is not null || _machine.Applied.Index < _lateIndex;
+        if ((isBehind || _view.IsNew || Leader == 0) && _forwarded.CanForward)
         {
             // Forwarded without a read index, because this node may not apply further entries soon. A new replica first
             // needs the log time, from which remaining times to live are computed.
@@ -189,8 +196,14 @@ internal sealed class ClientReads
         // The difference between two contexts tells the leader the number of reads (RequestOrigins).
         var context = _lastContext + (ulong)_newReads.Count;
         if (!TryRequestReadIndex(context, now))
+        {
+            // A follower that needs a snapshot from a new leader cannot ask until it has that snapshot.
+            if (IsOverdue(_unableSince ??= now, now) && _forwarded.CanForward && now >= _forwardNotBefore)
+                Forward(_newReads, now);
             return;
-        _lastContext = context;
+        }
+
+        (_lastContext, _unableSince) = (context, null);
         // After a refusal the request leaves with the next message or sweep, because the node would refuse again at once.
         HasLeftOver |= !_wasRefused;
         var operations = _spare.TryPop(out var spare) ? spare : [];
@@ -275,7 +288,9 @@ internal sealed class ClientReads
             }
             else
             {
-                var isLate = round.Index != 0 && now - round.Since >= _replica.Configuration.OverdueAfter(ForwardAfter);
+                var isLate = round.Index != 0 && IsOverdue(round.Since, now);
+                if (isLate)
+                    _lateIndex = Math.Max(_lateIndex, round.Index);
                 if (isLate || _replica.RefusalOfProposals is not null)
                     ForwardOrRefuse(round, now);
                 if (round.Operations.Count > 0 && round.Index == 0)
@@ -762,6 +777,8 @@ internal sealed class ClientReads
 
         round.Operations.Clear();
     }
+
+    private bool IsOverdue(long since, long now) => now - since >= _replica.Configuration.OverdueAfter(ForwardAfter);
 
     private void Forward(List<Operation> operations, long now)
     {
