@@ -61,6 +61,8 @@ public sealed class MemoryLimitTests(DockerMachine machine)
         await guest.RunAsync("docker logs node");
         load.Require("the load");
         Assert.True(peak.All >= mebibytes * 2 / 3 && peak.Sockets >= 8, $"the load was too light: {peak} MiB");
+        // The kernel would go on sending the requests of the departed writers for five minutes, and the next long value would wait behind them.
+        await guest.RunAsync("ss -K state fin-wait-1 >/dev/null");
         await guest.UntilAsync(
             $"head -c 1000000 /dev/zero | REDISCLI_AUTH='{values.Token}' redis-cli --user {values.Tenant} -x set after | grep -x OK");
         await AssertDataAsync();
