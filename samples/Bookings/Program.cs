@@ -15,10 +15,12 @@ builder.Services.AddRaftKv(builder.Configuration.GetSection("RaftKv"));
 
 // RaftKv builds these indexes for each customer, and runs the rewrite once for each.
 builder.Services.AddRaftKvRecords("member/", BookingsJson.Default.Member, set => set
+    .Guard()
     .Index("email", new() { Unique = true, IgnoreCase = true }, member => member.Email)
     .Index("team", member => member.Teams, member => member.Role)
     .Rewrite(version: 1, member => member with { Name = member.Name.Trim() }));
 builder.Services.AddRaftKvRecords("booking/", BookingsJson.Default.Booking, set => set
+    .Guard()
     .Index("room", booking => booking.Room, booking => booking.End)
     .Index("member", booking => booking.Member, booking => booking.Start));
 MemberSearch.AddTo(builder);

@@ -3,7 +3,7 @@ using System.Text;
 using System.Xml;
 using System.Xml.Linq;
 using RaftKv.Engine;
-using RaftKv.Engine.State.Commands.Transfers;
+using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Requests;
 
@@ -20,7 +20,7 @@ namespace RaftKv.Caching;
 /// </remarks>
 internal sealed class KeyRingStore(Tenant tenant, Catalogue catalogue)
 {
-    public const string CopyPrefix = "data-protection:";
+    public const string CopyPrefix = LibraryKeys.KeyRing;
 
     private const string Deleting = "deleting ", Deleted = "deleted ";
 
@@ -93,7 +93,7 @@ internal sealed class KeyRingStore(Tenant tenant, Catalogue catalogue)
     {
         try
         {
-            return FindApplicationKeyCommand.IsOfKeyRing(stored.Key.Span, stored.Entry.Value.Span)
+            return stored.Entry.Value.Span.StartsWith("<"u8)
                 && (stored.Name == CopyPrefix + IdOf(stored.Entry.Text) || IsKeyOrRevocation(XElement.Parse(stored.Entry.Text)));
         }
         catch (XmlException)

@@ -361,6 +361,15 @@ public enum CommandKind : byte
     [SinceLevel(5)]
     QueueMeasure = 215,
 
+    [SinceLevel(7)]
+    PutWithinAllowance = 216,
+
+    [SinceLevel(7)]
+    AcquireLockWithinAllowance = 217,
+
+    [SinceLevel(7)]
+    QueueAddWithinAllowance = 218,
+
     // Imports: 220 to 229
     [SinceLevel(5)]
     QueueImport = 220,
@@ -391,4 +400,14 @@ public enum CommandKind : byte
 
     [SinceLevel(6)]
     NumberMessages = 243,
+
+    // Record sets: 244 to 246
+    [SinceLevel(7)]
+    PutRecord = 244,
+
+    [SinceLevel(7)]
+    DeleteRecord = 245,
+
+    [SinceLevel(7)]
+    GuardSet = 246,
 }

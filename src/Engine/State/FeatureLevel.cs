@@ -19,7 +19,7 @@ public static class FeatureLevel
     public const int Released = 6;
 
     /// <summary>Highest level that this program understands.</summary>
-    public const int Current = 6;
+    public const int Current = 7;
 
     private static readonly byte[] Levels = ReadLevels();
 

@@ -49,12 +49,15 @@ public sealed class OutcomeUnknownException(string message, RequestId request) :
 
 /// <summary>
 /// The operation does not fit the value of the key, such as an increment of text, or its result would be out of range.
-/// Nothing was changed.
+/// Or it would bypass a guarded record set. Nothing was changed.
 /// </summary>
 public sealed class WrongValueException(string message) : RaftKvException(message)
 {
     /// <summary>Key of the value. Empty if it is not known, as for a custom command with several keys.</summary>
     public ReadOnlyMemory<byte> Key { get; init; }
+
+    /// <summary>Prefix of the guarded record set that the write has bypassed; null for other causes.</summary>
+    internal string? GuardedSet { get; init; }
 }
 
 /// <summary>

@@ -47,6 +47,9 @@ internal static class CatalogueKeys
     public static readonly byte[] WeightPrefix = "weight/"u8.ToArray();
     public static readonly byte[] GrowingPrefix = "growing/"u8.ToArray();
 
+    /// <summary>Followed by the name of a tenant that was dropped lately. Subscribers that did not run then tell their receivers.</summary>
+    public static readonly byte[] DroppedPrefix = "dropped/"u8.ToArray();
+
     /// <summary>Returns the key of a tenant's weight and partitions.</summary>
     public static byte[] WeightOf(uint tenant) => KeyOf(WeightPrefix, tenant);
 

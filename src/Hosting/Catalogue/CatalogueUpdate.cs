@@ -5,6 +5,7 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting;
@@ -16,7 +17,7 @@ internal sealed class CatalogueUpdate(ReadOnlyMemory<byte> conflict = default)
     private readonly List<(ReadOnlyMemory<byte> Key, ulong Revision)> _conditions = [];
 
     // A null value deletes its key.
-    private readonly List<(ReadOnlyMemory<byte> Key, byte[]? Value)> _writes = [];
+    private readonly List<(ReadOnlyMemory<byte> Key, byte[]? Value, Expiry Expiry)> _writes = [];
 
     public bool HasWrites => _writes.Count > 0;
 
@@ -35,10 +36,10 @@ internal sealed class CatalogueUpdate(ReadOnlyMemory<byte> conflict = default)
         return this;
     }
 
-    public CatalogueUpdate Put(ReadOnlyMemory<byte> key, byte[] value)
+    public CatalogueUpdate Put(ReadOnlyMemory<byte> key, byte[] value, Expiry expiry = default)
     {
         TenantChecks.Value(CommandLimits.Default, value.Length);
-        _writes.Add((key, value));
+        _writes.Add((key, value, expiry));
         return this;
     }
 
@@ -48,7 +49,7 @@ internal sealed class CatalogueUpdate(ReadOnlyMemory<byte> conflict = default)
 
     public CatalogueUpdate Delete(ReadOnlyMemory<byte> key)
     {
-        _writes.Add((key, null));
+        _writes.Add((key, null, default));
         return this;
     }
 
@@ -64,13 +65,13 @@ internal sealed class CatalogueUpdate(ReadOnlyMemory<byte> conflict = default)
         foreach (var (key, revision) in _conditions)
             batch.AddCondition(key.Span, revision);
         using var command = new PooledBuffer();
-        foreach (var (key, value) in _writes)
+        foreach (var (key, value, expiry) in _writes)
         {
             command.Clear();
             if (value is null)
                 DeleteCommand.Encode(command, key.Span);
             else
-                PutCommand.Encode(command, key.Span, value);
+                PutCommand.Encode(command, key.Span, value, expiry: expiry);
             batch.Add(command.Span);
         }
 

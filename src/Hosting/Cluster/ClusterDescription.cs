@@ -106,6 +106,13 @@ public sealed record ClusterDescription(IReadOnlyList<NodeDescription> Nodes, ui
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public BalancingDescription? Balancing { get; init; }
 
+    /// <summary>
+    /// Up to 20 stored indexes of declared record sets that no running node declares or has added, in the order of their tenants. Null if there
+    /// are none, and below feature level 7. A client without data can still need such an index.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IReadOnlyList<TenantIndex>? UndeclaredIndexes { get; init; }
+
     /// <summary>The id for operators, with that of the backups if those have begun under another one; null without an id.</summary>
     internal string? IdSummary => Id is null || (Backups?.Cluster ?? Id) == Id ? Id : $"{Id} (its backups continue those of {Backups!.Cluster})";
 

@@ -2,10 +2,10 @@ using System.IO.Hashing;
 
 namespace RaftKv.Hosting.Export;
 
-/// <summary>The mark of a complete key: see <see cref="ImportPart.FinalMark"/>.</summary>
+/// <summary>The mark of a complete key, or of the file: see <see cref="ImportPart.FinalMark"/> and <see cref="ImportStart"/>.</summary>
 internal readonly record struct FinalMark(byte[] Key, byte[] Value, long? ExpiresAt);
 
-/// <summary>The marks of complete keys, which an import removes at its end. Not thread-safe.</summary>
+/// <summary>The marks of complete keys and of the file, which an import removes at its end. Not thread-safe.</summary>
 /// <remarks>Invariant: the marks of collections do not make a file exceed a quota that its data keeps (<c>ImportTests</c>).</remarks>
 internal sealed class FinalMarks : IDisposable
 {
@@ -34,7 +34,12 @@ internal sealed class FinalMarks : IDisposable
             Add(part.Head.Database, new(part.MarkKey!, mark, part.Head.ExpiresAt));
     }
 
-    /// <summary>Removes the marks of a database's collections, and writes no further ones. Returns false if it has done so before.</summary>
+    public void Add(int database, FinalMark mark) =>
+        _all.Add(mark.Key, [(byte)database, .. BitConverter.GetBytes(mark.ExpiresAt ?? 0), .. mark.Value]);
+
+    public bool HasMadeRoom(int database) => _fullDatabases.Contains(database);
+
+    /// <summary>Removes the marks of a database's collections and files, and writes no further ones. False if it has done so before.</summary>
     public async Task<bool> TryMakeRoomAsync(int database, ImportWrites writes)
     {
         if (!_fullDatabases.Add(database))
@@ -68,9 +73,6 @@ internal sealed class FinalMarks : IDisposable
 
     /// <summary>Few short sets hold jobs, so they go without the cost of a mark.</summary>
     private static bool CanHoldJobs(ImportPart part) => part.CanBeEmptied && (part.Number > 0 || part.Head.Kind is LineKind.List or LineKind.Queue);
-
-    private void Add(int database, FinalMark mark) =>
-        _all.Add(mark.Key, [(byte)database, .. BitConverter.GetBytes(mark.ExpiresAt ?? 0), .. mark.Value]);
 
     private IEnumerable<IGrouping<int, FinalMark>> Read() => _all.Read(0, _all.Length)
         .Chunk(MarksPerWrite).SelectMany(chunk => chunk.GroupBy(mark => (int)mark.Value[0], mark => Decode(mark.Name, mark.Value)));

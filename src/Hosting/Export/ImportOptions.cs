@@ -11,6 +11,12 @@ public sealed class ImportOptions
     /// <summary>True to replace keys that exist. By default they stay as they are.</summary>
     public bool Overwrite { get; init; }
 
+    /// <summary>
+    /// True to add the indexes of the file also to a tenant that has data. By default only a tenant without data gets them, because an older
+    /// file can have an index that was dropped since.
+    /// </summary>
+    public bool AddIndexes { get; init; }
+
     /// <summary>Gets the totals so far, after each write.</summary>
     public IProgress<ImportReport>? Progress { get; init; }
 
@@ -21,6 +27,8 @@ public sealed class ImportOptions
 /// <summary>Totals of an import. A collection or a queue counts as one key.</summary>
 public sealed class ImportReport
 {
+    internal const int MaxListedIndexes = 100;
+
     /// <summary>All lines up to this one are done.</summary>
     public long Lines { get; init; }
 
@@ -32,6 +40,15 @@ public sealed class ImportReport
 
     /// <summary>Number of keys that were left out because their time had passed.</summary>
     public long Expired { get; init; }
+
+    /// <summary>The first 100 indexes that the import has added. Those that the tenant already had are in neither list.</summary>
+    public IReadOnlyList<TenantIndex> AddedIndexes { get; init => field = value ?? []; } = [];
+
+    /// <summary>The first 100 indexes that were left out, because the tenant had data. See <see cref="ImportOptions.AddIndexes"/>.</summary>
+    public IReadOnlyList<TenantIndex> OmittedIndexes { get; init => field = value ?? []; } = [];
+
+    /// <summary>True if more indexes were added or left out than the lists name.</summary>
+    public bool HasMoreIndexes { get; init; }
 
     /// <summary>Returns the numbers of keys in words.</summary>
     public override string ToString() => FormattableString.Invariant($"{Stored} stored, {Kept} kept as they were, {Expired} expired");

@@ -25,8 +25,6 @@ internal sealed class ImportPart(ImportLine head)
 {
     public const int MaxCommands = 500, MaxBytes = 256 << 10;
 
-    private const int HashDigits = 16;
-
     private ulong _hash, _firstHash;
 
     public ImportLine Head => head;
@@ -66,10 +64,7 @@ internal sealed class ImportPart(ImportLine head)
     /// <summary>True if the last part leaves the <see cref="FinalMark"/>.</summary>
     public bool KeepsMark { get; set; }
 
-    public static ReadOnlySpan<byte> MarkPrefix => "~import/"u8;
-
-    public static bool IsMark(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
-        key.StartsWith(MarkPrefix) && value.IndexOf((byte)' ') is > 0 and var space && value.Length == space + 1 + HashDigits;
+    public static byte[] MarkPrefix { get; } = Encoding.UTF8.GetBytes(LibraryKeys.ImportMarks);
 
     /// <summary>
     /// Sets the outcome from the state of the store. Returns false if the earlier parts are lost. A later part can find another mark, because a

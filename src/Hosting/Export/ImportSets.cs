@@ -13,6 +13,8 @@ internal sealed class ImportSets(TenantClient client, CancellationToken cancella
 {
     private static readonly KeyRange Definitions = KeyRange.Prefix(IndexLines.Root);
 
+    // A guarded set need not have definitions.
+    private readonly HashSet<string> _guarded = [];
     private List<RecordStore> _sets = [];
 
     /// <summary>The command that fails if a definition has changed since the listing; null while the feature level allows no indexes.</summary>
@@ -27,6 +29,9 @@ internal sealed class ImportSets(TenantClient client, CancellationToken cancella
     /// <summary>Returns the set to which a part belongs; null for none.</summary>
     public RecordStore? Find(ImportPart part) => _sets.Count == 0 || !CanBeRecord(part) ? null
         : _sets.Where(set => part.Head.Key.AsSpan().StartsWith(set.Keys.PrefixBytes)).MaxBy(set => set.Keys.Prefix.Length);
+
+    /// <summary>Adds a set whose guard has refused a write to the next listings. Returns false if it is known.</summary>
+    public bool TryAddGuarded(string prefix) => RecordKeys.IsPrefix(prefix) && _guarded.Add(prefix);
 
     public async Task ListAsync() => _sets = await client.SendPageAsync(isLater: true, ReadAsync, null, cancellationToken).ConfigureAwait(false);
 
@@ -45,6 +50,6 @@ internal sealed class ImportSets(TenantClient client, CancellationToken cancella
         using var command = new PooledBuffer();
         RangeRequireCommand.Encode(command, default, Definitions.From.Span, Definitions.End.Span, keys);
         Condition = command.Span.ToArray();
-        return [.. prefixes.Select(prefix => new RecordStore(client, prefix))];
+        return [.. prefixes.Union(_guarded).Select(prefix => new RecordStore(client, prefix))];
     }
 }

@@ -1,3 +1,4 @@
+using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
@@ -56,17 +57,17 @@ internal sealed class ImportWrites(TenantClient client, ImportSets sets, FinalMa
         }
     }
 
-    /// <summary>Lists the marks of complete keys, except those of queues.</summary>
+    /// <summary>Lists the marks of complete keys, except those of queues, and the marks of files.</summary>
     public async IAsyncEnumerable<FinalMark> ListMarksOfCollectionsAsync()
     {
-        var (range, options) = (KeyRange.Prefix(ImportPart.MarkPrefix.ToArray()), default(ScanOptions));
+        var (range, options) = (KeyRange.Prefix(ImportPart.MarkPrefix), default(ScanOptions));
         do
         {
             var page = await PaceAsync(async () => await client.GetPageAsync(range, options, cancellationToken).ConfigureAwait(false))
                 .ConfigureAwait(false);
             foreach (var (key, entry) in page.Items)
             {
-                if (ImportPart.IsMark(key.Span, entry.Value.Span) && entry.Value.Span.StartsWith("all "u8)
+                if (!LibraryKeys.RuleOf(key.Span, entry.Value.Span).IsData && entry.Value.Span.StartsWith("all "u8)
                     && !key.Span.EndsWith(QueueKeys.DueSuffix))
                     yield return new(key.ToArray(), entry.Value.ToArray(), entry.ExpiresAt?.ToUnixTimeMilliseconds());
             }
@@ -152,8 +153,10 @@ internal sealed class ImportWrites(TenantClient client, ImportSets sets, FinalMa
         return client.RunAtLevelAsync(batch.Address(), operation =>
         {
             var result = TenantClient.ReadResult(operation);
-            _haveSetsChanged = batch.HasRange && result is { Status: ResultStatus.ConditionFailed, FailedOnCondition: false, FailedNumber: 0 };
-            if (result.Status is ResultStatus.Ok or ResultStatus.ConditionFailed)
+            _haveSetsChanged = batch.HasRange && (result is { Status: ResultStatus.ConditionFailed, FailedOnCondition: false, FailedNumber: 0 }
+                || (result.Status == ResultStatus.StaleToken && TokenRefusal.Read(result) is { IsOfRecordSet: true } refusal
+                    && sets.TryAddGuarded(Encoding.UTF8.GetString(refusal.Lock))));
+            if (_haveSetsChanged || result.Status is ResultStatus.Ok or ResultStatus.ConditionFailed)
                 return result.Status == ResultStatus.Ok;
             RefusedLine = TenantClient.HasFailedCommand(result) ? lines.ElementAtOrDefault((int)result.FailedNumber) : null;
             throw result.Status == ResultStatus.StreamRefused

@@ -37,16 +37,12 @@ internal sealed class IndexLines(string prefix)
             ? index : throw new InvalidDataException("The index lacks a valid 'key', 'name' or 'fields'.");
     }
 
-    /// <summary>Returns false if the record is no part of an index.</summary>
-    public bool TryTake(in TransferredRecords record)
+    /// <summary>Keeps the record if it has the definitions of an exported set.</summary>
+    public void Add(in TransferredRecords record)
     {
-        if (record.Header.Kind != ValueKind.Bytes)
-            return false;
-        if (ReadSet(record.Key, record.Value) is not var (set, stored))
-            return record.Key.StartsWith("~index/"u8) && record.Key.Contains((byte)0);
-        if (set.StartsWith(prefix, StringComparison.Ordinal) || prefix.StartsWith(set, StringComparison.Ordinal))
+        if (record.Header.Kind == ValueKind.Bytes && ReadSet(record.Key, record.Value) is var (set, stored)
+            && (set.StartsWith(prefix, StringComparison.Ordinal) || prefix.StartsWith(set, StringComparison.Ordinal)))
             _sets[set] = stored;
-        return true;
     }
 
     public void Write(LineWriter lines)

@@ -1,8 +1,8 @@
 using System.Buffers.Binary;
 using RaftKv.Consensus.Placement;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Queues;
-using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.Store;
 
@@ -13,11 +13,13 @@ namespace RaftKv.Hosting.Export;
 /// <param name="database">Number of the Redis database.</param>
 /// <param name="prefix">Beginning of the wanted keys.</param>
 /// <param name="lead">Milliseconds by which dates are ahead of the partition's log time.</param>
-/// <param name="indexes">Takes the keys of indexes.</param>
+/// <param name="indexes">Takes the definitions of indexes.</param>
 internal sealed class PartitionExport(LineWriter lines, int database, byte[] prefix, long lead, IndexLines indexes) : IDisposable
 {
     // The last byte of a queue's name in the spools. It keeps a renamed queue apart from its imported copy, which has the same name in the lines.
     private const byte Usual = 0, Renamed = 1;
+
+    private static readonly byte[] KeyRingPrefix = System.Text.Encoding.UTF8.GetBytes(LibraryKeys.KeyRing);
 
     // Records of the keys of large collections, by id and name of the queue. Elements follow all keys, in the order of the ids.
     private readonly SortedSpool _large = new();
@@ -40,9 +42,11 @@ internal sealed class PartitionExport(LineWriter lines, int database, byte[] pre
             records = records[record.Encoded.Length..];
             if (!record.Exists)
                 continue;
+            if (database == 0 && !record.IsElement)
+                indexes.Add(record);
             if (record.IsElement)
                 AddElement(record);
-            else if (!TryAddToQueue(record) && !(database == 0 && indexes.TryTake(record)) && IsWanted(record))
+            else if (!TryAddToQueue(record) && IsWanted(record))
                 AddKey(record);
         }
 
@@ -126,13 +130,10 @@ internal sealed class PartitionExport(LineWriter lines, int database, byte[] pre
         }
     }
 
-    /// <summary>The keys of Data Protection can forge logins, so only a prefix that names them exports them.</summary>
-    private bool IsWanted(in TransferredRecords record) => record.Key.StartsWith(prefix) && !ImportPart.IsMark(record.Key, record.Value)
-        && (!IsOfKeyRing(record.Key, record.Value) || prefix.AsSpan().StartsWith(FindApplicationKeyCommand.KeyRingPrefix));
-
-    /// <summary>Applications can store other XML under the prefix.</summary>
-    private static bool IsOfKeyRing(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
-        key.StartsWith(FindApplicationKeyCommand.KeyRingPrefix) && (value.StartsWith("<key"u8) || value.StartsWith("<revocation"u8));
+    /// <summary>A prefix that names the keys of Data Protection exports them.</summary>
+    private bool IsWanted(in TransferredRecords record) => record.Key.StartsWith(prefix)
+        && (record.Header.Kind != ValueKind.Bytes || LibraryKeys.RuleOf(record.Key, record.Value).IsExported
+            || prefix.AsSpan().StartsWith(KeyRingPrefix));
 
     private ExportedKey KeyOf(in TransferredRecords record) =>
         new(lines, database, record.Key.ToArray(), record.Header.Kind, record.Header.IsExpiring ? record.Header.ExpireAt + lead : null);

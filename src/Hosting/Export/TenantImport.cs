@@ -8,6 +8,7 @@ namespace RaftKv.Hosting.Export;
 /// <summary>
 /// One import. It collects lines into parts and parts into writes, and stores them in the order of the file.
 /// Invariant: after a failure at any line, a second import gives the data of an undisturbed one (<c>ImportTests</c>).
+/// Invariant: a tenant that had data gets no further index, unless the options ask for that (<c>ImportIndexTests</c>).
 /// </summary>
 /// <param name="clientOf">Returns the client of one of the tenant's databases.</param>
 /// <param name="options">The options.</param>
@@ -26,7 +27,10 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
     private (int Commands, int Bytes) _load;
     private ImportPart? _open;
     private ImportReport _done = new();
-    private bool _awaitsEnd;
+    private IReadOnlyList<TenantIndex> _addedIndexes = [], _omittedIndexes = [];
+    private bool _awaitsEnd, _hasMoreIndexes, _mayHaveStored;
+
+    private ImportStart Start => field ??= new(_client, _marks, cancellationToken);
 
     public async Task<ImportReport> RunAsync(Stream source)
     {
@@ -37,10 +41,13 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
         catch
         {
             // A cancelled import needs its marks too. The caller hears of the first failure.
-            await _marks.PutBackAsync(database => new(clientOf(database), _sets, _marks, options.Overwrite, CancellationToken.None))
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await _marks.PutBackAsync(LastWritesOf).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!_mayHaveStored)
+                await Start.UnmarkAsync(LastWritesOf(0)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
         }
+
+        ImportWrites LastWritesOf(int database) => new(clientOf(database), _sets, _marks, options.Overwrite, CancellationToken.None);
     }
 
     public void Dispose() => _marks.Dispose();
@@ -52,7 +59,12 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
         try
         {
             for (; await reader.ReadAsync(cancellationToken).ConfigureAwait(false) is { } json; isEmpty = false)
+            {
+                if (isEmpty)
+                    await Start.InspectAsync(json).ConfigureAwait(false);
                 await AddAsync(new LineFields(json), reader).ConfigureAwait(false);
+            }
+
             if (_awaitsEnd || isEmpty)
                 throw isEmpty ? new InvalidDataException("The file has no data.") : CutOff();
             await CloseAsync().ConfigureAwait(false);
@@ -103,6 +115,30 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
     {
         var (index, set) = (IndexLines.Read(fields), new RecordStore(_client, Encoding.UTF8.GetString(fields.Bytes("key"))));
         fields.RefuseOthers();
+        var known = await WritesOf(0).PaceAsync(() => set.ReadIndexesAsync(default, cancellationToken)).ConfigureAwait(false);
+        var isNew = known.Stored.Find(index.Name)?.Matches(index) != true;
+        var named = new TenantIndex { Tenant = options.Tenant, Prefix = set.Keys.Prefix, Name = index.Name };
+        if (isNew && !options.AddIndexes && !Start.WasEmpty)
+        {
+            _omittedIndexes = AppendIndex(_omittedIndexes, named);
+            return;
+        }
+
+        await BuildIndexAsync(set, index).ConfigureAwait(false);
+        if (isNew)
+            _addedIndexes = AppendIndex(_addedIndexes, named);
+    }
+
+    private IReadOnlyList<TenantIndex> AppendIndex(IReadOnlyList<TenantIndex> listed, TenantIndex index)
+    {
+        if (listed.Count < ImportReport.MaxListedIndexes)
+            return [.. listed, index];
+        _hasMoreIndexes = true;
+        return listed;
+    }
+
+    private async Task BuildIndexAsync(RecordStore set, IndexDefinition index)
+    {
         try
         {
             await WritesOf(0).PaceAsync(BuildAsync).ConfigureAwait(false);
@@ -193,9 +229,16 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
     {
         var writes = WritesOf(parts[0].Head.Database);
         parts.ForEach(part => part.KeepsMark = _marks.IsNeededFor(part));
+        var hadStored = _mayHaveStored;
         try
         {
-            if (!await writes.TryStoreAsync(parts).ConfigureAwait(false))
+            if (parts[0].Head.Database == 0)
+                await Start.MarkAsync(writes).ConfigureAwait(false);
+            // A write can take effect although it is cancelled.
+            _mayHaveStored = true;
+            var isDone = await writes.TryStoreAsync(parts).ConfigureAwait(false);
+            _mayHaveStored = hadStored || (isDone && parts.Exists(part => part.Outcome == PartOutcome.Stored));
+            if (!isDone)
             {
                 deadline?.Check("the definitions of indexes changed during each attempt");
                 await _sets.ListAsync().ConfigureAwait(false);
@@ -204,6 +247,8 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
         }
         catch (Exception e) when (IsFailure(e))
         {
+            if (e is not OutcomeUnknownException)
+                _mayHaveStored = hadStored;
             if (parts.Count == 1 && e is QuotaExceededException { Quota: not TenantQuota.Operations }
                 && await _marks.TryMakeRoomAsync(parts[0].Head.Database, WritesOf(parts[0].Head.Database)).ConfigureAwait(false))
                 return false;
@@ -228,6 +273,9 @@ internal sealed class TenantImport(Func<int, TenantClient> clientOf, ImportOptio
             Stored = _done.Stored + Count(PartOutcome.Stored),
             Kept = _done.Kept + Count(PartOutcome.Kept),
             Expired = _done.Expired + Count(PartOutcome.Expired),
+            AddedIndexes = _addedIndexes,
+            OmittedIndexes = _omittedIndexes,
+            HasMoreIndexes = _hasMoreIndexes,
         };
         options.Progress?.Report(_done);
 

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting.Indexes;
@@ -47,11 +46,17 @@ internal sealed record DeclaredSet(
     /// <summary>A flush of several partitions deletes the definitions again at its end, which would waste a build.</summary>
     private static readonly TimeSpan FlushTime = TimeSpan.FromSeconds(1);
 
+    /// <summary>True if each tenant refuses the writes that bypass the set.</summary>
+    public bool IsGuarded { get; init; }
+
     /// <summary>Fires when the declaration ends, or its node or client stops.</summary>
     public CancellationToken Stopping { get; init; }
 
     /// <summary>A rule is removed only once. Otherwise two instances with different options would change the definitions without end.</summary>
     public ConcurrentDictionary<(string? Tenant, string Index), bool> RemovedRules { get; } = [];
+
+    /// <summary>Names of the stored indexes that this declaration lacks, by tenant. <see cref="UndeclaredIndexes"/> keeps them.</summary>
+    public ConcurrentDictionary<string, string[]> OtherIndexes { get; } = [];
 
     public bool Covers(string? tenant) => tenant is not null && (Filter?.Invoke(tenant) ?? true);
 
@@ -68,22 +73,22 @@ internal sealed record DeclaredSet(
 
     /// <summary>Brings a tenant to the declared state. An index that fails does not hold up the others.</summary>
     /// <param name="client">The tenant.</param>
-    /// <param name="isUsed">False to leave the default tenant alone if it lacks the set, because a restore needs that tenant empty.</param>
-    public async Task ApplyAsync(TenantClient client, bool isUsed)
+    /// <param name="isAwaited">True if a caller waits, so that the work begins at once.</param>
+    public async Task ApplyAsync(TenantClient client, bool isAwaited)
     {
         if (!Covers(client.Name))
             return;
         var store = new RecordStore(client.Pin(), Keys.Prefix) { Shape = Shape };
         var known = await store.ReadIndexesAsync(default, Stopping).ConfigureAwait(false);
-        if (!isUsed && known.Entry is null)
-        {
-            if (client.Name == TenantRecord.Default && await store.IsEmptyAsync(Stopping).ConfigureAwait(false))
-                return;
-            if (store.Client.Keys.Partitions > 1)
-                await client.Clock.DelayAsync(FlushTime, Stopping).ConfigureAwait(false);
-        }
-
+        // Only the keeper takes a tenant's changes in their order.
+        if (!isAwaited)
+            store.Schemas.Undeclared.Observe(this, store, known.Stored);
+        if (!isAwaited && known.Entry is null && store.Client.Keys.Partitions > 1)
+            await client.Clock.DelayAsync(FlushTime, Stopping).ConfigureAwait(false);
         Exception? first = null;
+        // A build would miss the writes that bypass the set.
+        if (IsGuarded)
+            await TryAsync(store.GuardAsync(Stopping)).ConfigureAwait(false);
         // Writes wait for the unique indexes.
         foreach (var wanted in Indexes.Where(index => !IsDone(known.Stored, index.Definition)).OrderBy(index => !index.Definition.Unique))
         {
@@ -91,20 +96,24 @@ internal sealed record DeclaredSet(
             first ??= failure;
         }
 
-        try
-        {
-            await store.StoreRulesAsync(this).ConfigureAwait(false);
-        }
-        catch (RaftKvException e) when (Obstacles.Of(e) is Obstacle.Full or Obstacle.Denied)
-        {
-            // A token that only reads leaves the rules to other instances.
-            first ??= Obstacles.Of(e) == Obstacle.Full ? e : null;
-        }
-
+        await TryAsync(store.StoreRulesAsync(this)).ConfigureAwait(false);
         await new IndexBuilder(store, Stopping).RemoveLeftoversAsync(known.Stored).ConfigureAwait(false);
         await RewriteAsync(store).ConfigureAwait(false);
         if (first is not null)
             throw first;
+
+        async Task TryAsync(Task step)
+        {
+            try
+            {
+                await step.ConfigureAwait(false);
+            }
+            catch (RaftKvException e)
+            {
+                // A token that only reads leaves the step to other instances.
+                first ??= Obstacles.Of(e) == Obstacle.Denied ? null : e;
+            }
+        }
     }
 
     /// <summary>Waits for <see cref="ApplyAsync"/> up to the timeout of a request. <see cref="SchemaKeeper"/> reports its failures.</summary>
@@ -113,7 +122,7 @@ internal sealed record DeclaredSet(
         await ApplyQuietlyAsync().WaitAsync(IndexJobs.LimitWait(client.Timeout), client.Clock, cancellationToken)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
-        async Task ApplyQuietlyAsync() => await ApplyAsync(client, isUsed: true).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        async Task ApplyQuietlyAsync() => await ApplyAsync(client, isAwaited: true).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     public async Task RewriteAsync(RecordStore store)

@@ -146,18 +146,8 @@ internal sealed class IndexBuilder(RecordStore store, CancellationToken cancella
         }
     }
 
-    private async Task RequireLevelAsync(IndexDefinition wanted)
-    {
-        var (client, gate) = (store.Client, store.Client.Level);
-        if (wanted.ListField < 0)
-            return;
-        if (gate is not null)
-            await gate.WaitAsync(() => gate.Current >= ListLevel || gate.IsBlocked(ListLevel), client.Timeout, cancellationToken)
-                .ConfigureAwait(false);
-        if (!(gate?.Current >= ListLevel || client.Executor.MayHaveLevel(ListLevel)))
-            throw new UnavailableException(UnavailableCause.Maintenance, $"An index on a list needs feature level {ListLevel}, which the "
-                + $"cluster does not have: {gate?.DescribeObstacle(ListLevel) ?? "upgrade all nodes"}. Nothing was changed.");
-    }
+    private Task RequireLevelAsync(IndexDefinition wanted) =>
+        wanted.ListField < 0 ? Task.CompletedTask : store.RequireLevelAsync(ListLevel, "An index on a list", cancellationToken);
 
     private async Task<IndexDefinition> DefineAsync(TenantTransaction transaction, IndexDefinition wanted, bool wasEmpty, Exception? shortage)
     {

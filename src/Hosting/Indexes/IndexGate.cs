@@ -1,3 +1,4 @@
+using RaftKv.Engine.State;
 using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Hosting.Indexes;
@@ -43,8 +44,7 @@ internal static class IndexGate
     public static List<WantedIndex>? FindOpenIndexes(this RecordStore store, KnownIndexes known, bool isRewrite)
     {
         List<WantedIndex>? open = null;
-        var declared = store.Declared?.Indexes ?? [];
-        foreach (var wanted in declared)
+        foreach (var wanted in store.Declared?.Indexes ?? [])
         {
             if (wanted.Definition.Unique)
                 AddIfOpen(wanted);
@@ -56,9 +56,6 @@ internal static class IndexGate
                 AddIfOpen(added);
         }
 
-        // The keeper notices the first definition in the default tenant, and builds the other indexes.
-        if (known.Entry is null && declared is [var first, ..])
-            store.Schemas.Jobs.Start(store, first.Definition.Name, first);
         return open;
 
         // A rewrite is the remedy for a failed check, so it needs only the entries.

@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Json;
 using RaftKv.Consensus.Placement;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
 
 namespace RaftKv.Hosting.Indexes;
 
@@ -34,6 +35,8 @@ internal sealed class RecordKeys
     public const string DefinitionsRoot = LibraryKeys.IndexDefinitions;
 
     private const int HashBytes = sizeof(ulong);
+
+    private static readonly byte[] EntriesRoot = Encoding.UTF8.GetBytes(LibraryKeys.IndexEntries);
 
     private static readonly JsonDocumentOptions Lenient =
         new() { AllowTrailingCommas = true, CommentHandling = JsonCommentHandling.Skip, MaxDepth = 1000 };
@@ -83,7 +86,7 @@ internal sealed class RecordKeys
     public string NameOf(ReadOnlyMemory<byte> recordKey) => Encoding.UTF8.GetString(recordKey.Span[PrefixBytes.Length..]);
 
     /// <summary>Returns the key of an index's <see cref="BuildState"/>. The keys of its entries begin with it.</summary>
-    public byte[] HeadOf(uint id) => [.. "~index/"u8, .. PrefixBytes, 0, (byte)(id >> 24), (byte)(id >> 16), (byte)(id >> 8), (byte)id];
+    public byte[] HeadOf(uint id) => [.. EntriesRoot, .. PrefixBytes, 0, (byte)(id >> 24), (byte)(id >> 16), (byte)(id >> 8), (byte)id];
 
     /// <summary>Returns the key of a <see cref="RewriteState"/>. No index has the id 0.</summary>
     public byte[] RewriteOf(int version) => [.. HeadOf(0), (byte)(version >> 24), (byte)(version >> 16), (byte)(version >> 8), (byte)version];

@@ -11,7 +11,11 @@ internal sealed class RecordSchemas
     private readonly ConcurrentDictionary<(string? Tenant, string Prefix), RecordShape> _readers = [];
     private ImmutableArray<DeclaredSet> _declared = [];
 
+    public RecordSchemas() => Undeclared = new(this);
+
     public IndexJobs Jobs { get; } = new();
+
+    public UndeclaredIndexes Undeclared { get; }
 
     /// <summary>Returns a tenant's quotas of keys and bytes; null without a directory of tenants.</summary>
     public Func<string, CancellationToken, Task<QuotaUse[]>>? ReadQuotas { get; set; }
@@ -20,9 +24,17 @@ internal sealed class RecordSchemas
 
     public static RecordSchemas Of(ClientContext context) => context.Share(static () => new RecordSchemas());
 
-    public void Declare(DeclaredSet set) => ImmutableInterlocked.Update(ref _declared, all => all.Add(set));
+    public void Declare(DeclaredSet set)
+    {
+        ImmutableInterlocked.Update(ref _declared, all => all.Add(set));
+        Undeclared.OnChanged();
+    }
 
-    public void Withdraw(DeclaredSet set) => ImmutableInterlocked.Update(ref _declared, all => all.Remove(set));
+    public void Withdraw(DeclaredSet set)
+    {
+        ImmutableInterlocked.Update(ref _declared, all => all.Remove(set));
+        Undeclared.OnChanged();
+    }
 
     /// <summary>Returns the latest declaration of a set, if possible one with the store's type. Hosts in a test can share a node.</summary>
     public DeclaredSet? FindDeclared(RecordStore store)
@@ -78,5 +90,6 @@ internal sealed class RecordSchemas
             _added.TryRemove(key, out _);
         foreach (var (key, _) in _readers.Where(pair => pair.Key.Tenant == name))
             _readers.TryRemove(key, out _);
+        Undeclared.ForgetAdded(name);
     }
 }

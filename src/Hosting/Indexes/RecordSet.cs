@@ -87,6 +87,7 @@ public sealed partial class RecordSet<T>
 
         async Task AddAsync(IndexDefinition wanted)
         {
+            _store.Schemas.Undeclared.SetAdded(_store, name, isAdded: true);
             var builder = new IndexBuilder(_store.Pin(), cancellationToken);
             await builder.RemoveLeftoversAsync().ConfigureAwait(false);
             var index = await builder.AddAsync(wanted, options.Progress).ConfigureAwait(false);
@@ -130,6 +131,7 @@ public sealed partial class RecordSet<T>
     {
         ArgumentNullException.ThrowIfNull(name);
         _store.Schemas.SetAdded(_store, name, null);
+        _store.Schemas.Undeclared.SetAdded(_store, name, isAdded: false);
         return PartialEffect.MarkFailureAsync(new IndexBuilder(_store.Pin(), cancellationToken).DropAsync(name));
     }
 
@@ -145,6 +147,19 @@ public sealed partial class RecordSet<T>
         var work = _store.Pin().VerifyAsync(repair, cancellationToken);
         return repair ? PartialEffect.MarkFailureAsync(work) : work;
     }
+
+    /// <summary>Makes the tenant refuse, on all ports, each write to a key with this prefix that does not go through a record set.</summary>
+    /// <remarks>
+    /// Such a write throws a <see cref="WrongValueException"/>. Imports, restores, flushes and expiry go on. It needs feature level 7, and
+    /// also refuses the record sets of RaftKv 0.6 and earlier. After a failure, repeat the call.
+    /// </remarks>
+    public Task GuardAsync(CancellationToken cancellationToken = default) =>
+        PartialEffect.MarkFailureAsync(_store.Pin().GuardAsync(cancellationToken));
+
+    /// <summary>Ends a guard. An instance that declares it sets it again.</summary>
+    /// <returns>True if the set was guarded.</returns>
+    public Task<bool> UnguardAsync(CancellationToken cancellationToken = default) =>
+        PartialEffect.MarkFailureAsync(_store.Pin().UnguardAsync(cancellationToken));
 
     /// <summary>Returns the stored subscriptions, with their backlogs.</summary>
     public Task<IReadOnlyList<SubscriptionDescription>> ListSubscriptionsAsync(CancellationToken cancellationToken = default) =>

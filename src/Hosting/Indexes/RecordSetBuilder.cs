@@ -13,6 +13,7 @@ public sealed class RecordSetBuilder<T>
     private readonly List<WantedIndex> _indexes = [];
     private readonly SortedList<int, Func<RecordStore, RecordConversion>> _rewrites = [];
     private Func<string, bool>? _filter;
+    private bool _isGuarded;
 
     private RecordSetBuilder(JsonTypeInfo<T> type) => (_type, _shape) = (type, RecordShape.Of(type));
 
@@ -49,6 +50,14 @@ public sealed class RecordSetBuilder<T>
             : throw new ArgumentException($"The set has two rewrites with the version {version}.", nameof(version));
     }
 
+    /// <summary>Declares a <see cref="RecordSet{T}.GuardAsync"/> for each tenant, which then refuses writes that bypass the set.</summary>
+    /// <remarks>The guard is stored. It stays after the declaration has ended, until <see cref="RecordSet{T}.UnguardAsync"/>.</remarks>
+    public RecordSetBuilder<T> Guard()
+    {
+        _isGuarded = true;
+        return this;
+    }
+
     /// <summary>Limits the declaration to some tenants. By default it holds for all.</summary>
     /// <param name="filter">Gets the name of a tenant. It is called often, and must always give a name the same answer.</param>
     public RecordSetBuilder<T> ForTenants(Func<string, bool> filter)
@@ -74,7 +83,10 @@ public sealed class RecordSetBuilder<T>
     {
         var set = new RecordSetBuilder<T>(type);
         configure?.Invoke(set);
-        return new(new RecordKeys(prefix), set._shape, [.. set._indexes], [.. set._rewrites], set.Bind(static record => record), set._filter);
+        return new(new RecordKeys(prefix), set._shape, [.. set._indexes], [.. set._rewrites], set.Bind(static record => record), set._filter)
+        {
+            IsGuarded = set._isGuarded,
+        };
     }
 
     private Func<RecordStore, RecordConversion> Bind(Func<T, T> convert) => store => new RecordType<T>(store, _type).ConversionOf(convert);

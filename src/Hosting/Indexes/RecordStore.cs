@@ -44,6 +44,17 @@ internal sealed class RecordStore(TenantClient client, string prefix, bool share
     public async Task<bool> IsEmptyAsync(CancellationToken cancellationToken) =>
         (await client.GetPageAsync(Keys.Records, new() { Limit = 1, KeysOnly = true }, cancellationToken).ConfigureAwait(false)).Items.Count == 0;
 
+    /// <summary>Waits for a feature level that is on its way, and otherwise throws an exception that names the feature.</summary>
+    public async Task RequireLevelAsync(int level, string feature, CancellationToken cancellationToken)
+    {
+        var gate = client.Level;
+        if (gate is not null)
+            await gate.WaitAsync(() => gate.Current >= level || gate.IsBlocked(level), client.Timeout, cancellationToken).ConfigureAwait(false);
+        if (!(gate?.Current >= level || client.Executor.MayHaveLevel(level)))
+            throw new UnavailableException(UnavailableCause.Maintenance, $"{feature} needs feature level {level}, which the "
+                + $"cluster does not have: {gate?.DescribeObstacle(level) ?? "upgrade all nodes"}. Nothing was changed.");
+    }
+
     /// <summary>Runs a transaction that changes the definitions.</summary>
     public async Task<T> ChangeAsync<T>(Func<TenantTransaction, Task<T>> change, CancellationToken cancellationToken)
     {

@@ -17,6 +17,8 @@ internal static class RecordWrites
         this RecordStore store, TenantTransaction transaction, byte[] key, ReadOnlyMemory<byte>? value, WriteOptions options, bool isRewrite = false)
     {
         var keys = store.Keys;
+        // A write that has bypassed the set hides the stored record, so a guard must still refuse it.
+        var isBypassed = transaction.Writes.TryGetValue(key, out var earlier) && earlier.Set != keys.Prefix;
         var known = await store.AssumeIndexesAsync(transaction).ConfigureAwait(false);
         var indexes = known.Stored.Indexes;
         var added = keys.EntryKeys(indexes, key, value);
@@ -56,7 +58,7 @@ internal static class RecordWrites
         }
 
         // If the transaction reaches its limit here and the delegate goes on, this order leaves only stale entries and needless marks.
-        definitions = store.Mark(transaction, definitions, key, value?.Length ?? 0, isNew: old is null);
+        definitions = store.Mark(transaction, definitions, key, value?.Length ?? 0, old);
         if (!ReferenceEquals(definitions, known.Stored))
             transaction.Put(keys.Definitions, definitions.ToBytes());
         if (value is { } record)
@@ -71,6 +73,8 @@ internal static class RecordWrites
             transaction.Delete(key);
         }
 
+        if (!isBypassed)
+            transaction.NoteRecord(key, keys.Prefix);
         foreach (var entry in removed)
             transaction.Delete(entry);
         return true;
@@ -126,7 +130,7 @@ internal static class RecordWrites
         await transaction.GetManyAsync(entries.Select(static entry => new ReadOnlyMemory<byte>(entry.Key))).ConfigureAwait(false);
     }
 
-    /// <summary>Adds a put that no quota of keys or bytes refuses. It precedes the other writes, and the transaction does not read it.</summary>
+    /// <summary>Adds a put that a full tenant admits. It precedes the other writes, and the transaction does not read it.</summary>
     public static void PutBeyondQuota(this RecordStore store, TenantTransaction transaction, byte[] key, byte[] value)
     {
         store.Client.CheckKey(key);

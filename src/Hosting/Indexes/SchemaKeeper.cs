@@ -26,7 +26,7 @@ internal sealed partial class SchemaKeeper(DeclaredSet set, ClientContext contex
     public Task RunAsync(Func<Task<IReadOnlyList<string>>> readChanged) =>
         Task.WhenAll([FollowAsync(readChanged), .. Enumerable.Range(0, Workers).Select(_ => WorkAsync())]);
 
-    [LoggerMessage(611, LogLevel.Warning, "the records {prefix} of tenant {tenant} lack a declared index or rewrite: {reason}")]
+    [LoggerMessage(611, LogLevel.Warning, "the records {prefix} of tenant {tenant} lack a declared index, rewrite or guard: {reason}")]
     private static partial void LogFailure(ILogger logger, string prefix, string tenant, string reason);
 
     /// <summary>Returns a reason without stored keys and values.</summary>
@@ -75,7 +75,7 @@ internal sealed partial class SchemaKeeper(DeclaredSet set, ClientContext contex
             lock (_active)
                 _active[tenant] = false;
             var client = open(tenant);
-            var applying = set.ApplyAsync(client, isUsed: false);
+            var applying = set.ApplyAsync(client, isAwaited: false);
             await applying.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             set.Stopping.ThrowIfCancellationRequested();
             if (applying.Exception?.InnerException is { } failure && Obstacles.Of(failure) != Obstacle.NoTenant)

@@ -17,13 +17,14 @@ internal sealed class StaleEntries
 {
     private bool _hasFailed;
 
+    /// <summary>Rents a write that is free in a node. A node charges all writes of a client, so there it shares the admission of its read.</summary>
+    public static PendingOperation<T> RentForCleanUp<T>(TenantClient client, TimeSpan timeout) =>
+        client.Context.IsRemote ? client.Rent<T>(OperationKind.Write, timeout) : client.RentWithoutQuota<T>(OperationKind.Write, timeout);
+
     /// <summary>Deletes each key that still has its revision. Returns false if one of them may have stayed.</summary>
     public static ValueTask<bool> DeleteAsync(TenantClient client, List<KeyEntry> entries, TimeSpan timeout, CancellationToken cancellationToken)
     {
-        // A node charges all writes of a client, so there the deletion must share the admission of its read.
-        var operation = client.Context.IsRemote
-            ? client.Rent<bool>(OperationKind.Write, timeout)
-            : client.RentWithoutQuota<bool>(OperationKind.Write, timeout);
+        var operation = RentForCleanUp<bool>(client, timeout);
         Encode(operation, entries);
         return client.RunAtLevelAsync(operation, AreAllGone, cancellationToken);
     }

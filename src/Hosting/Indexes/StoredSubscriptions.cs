@@ -15,26 +15,28 @@ internal static class StoredSubscriptions
     /// <summary>The counter begins with all its digits, so that counting needs no room.</summary>
     private const long FirstUnmarked = 1_000_000_000;
 
-    /// <summary>Marks a record as changed for each subscription. Returns the definitions that the transaction must leave.</summary>
+    /// <summary>Marks a record as changed for each subscription, and removes its timers. Returns the definitions to store.</summary>
     /// <remarks>
     /// Only the mark of a new record needs room in the quota. So a full tenant can still change and delete records, and exceeds its quota by at
-    /// most one mark for each record and subscription. A tenant's access token cannot exceed it, and causes a resend instead.
+    /// most one mark for each record and subscription. Beyond its allowance, a tenant's access token causes a resend instead.
     /// </remarks>
-    public static StoredIndexes Mark(this RecordStore store, TenantTransaction transaction, StoredIndexes stored, byte[] key, int length, bool isNew)
+    public static StoredIndexes Mark(this RecordStore store, TenantTransaction transaction, StoredIndexes stored, byte[] key, int length, Entry? old)
     {
         if (stored.Subscriptions is not { } names)
             return stored;
-        if (!isNew && store.Client.Context.IsRemote && transaction.ShouldSaveRoom())
+        if (old is not null && store.Client.Context.IsRemote && transaction.ShouldSaveRoom())
             return stored with { Unmarked = stored.Unmarked + 1 };
         byte[]? value = null;
         foreach (var name in names)
         {
             var keys = store.Keys.SubscriptionOf(name);
             value ??= keys.MarkValue(key, store.Client.WallNow, length);
-            if (isNew)
+            if (old is null)
                 transaction.Put(keys.MarkOf(key), value);
             else
                 store.PutBeyondQuota(transaction, keys.MarkOf(key), value);
+            if (old?.ExpiresAt is { } end)
+                transaction.Delete(keys.TimerOf(key, SubscriptionKeys.DateAfter(end.ToUnixTimeMilliseconds())));
         }
 
         return stored;

@@ -1,4 +1,6 @@
+using System.Buffers;
 using System.Buffers.Binary;
+using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
 
@@ -7,7 +9,9 @@ namespace RaftKv.Hosting.Indexes;
 /// <summary>The keys of a subscription, and the values of its marks. See docs/inside/subscriptions.md.</summary>
 internal sealed class SubscriptionKeys(RecordKeys records, string name)
 {
-    private const int MaxPlainKeyBytes = 128, MarkHeadBytes = sizeof(long) + sizeof(int);
+    private const int MaxPlainKeyBytes = 128, MarkHeadBytes = sizeof(long) + sizeof(int), DateDigits = 8;
+
+    private static readonly SearchValues<byte> Digits = SearchValues.Create("0123456789abcdef"u8);
 
     // The version of a rewrite follows the same id, and never begins with 0xFF.
     private readonly byte[] _head = [.. records.HeadOf(0), 0xFF, .. Encoding.UTF8.GetBytes(name), 0];
@@ -28,10 +32,16 @@ internal sealed class SubscriptionKeys(RecordKeys records, string name)
     /// <summary>The marks of the records that have failed alone.</summary>
     public KeyRange Refusals => KeyRange.Between((byte[])[.. _head, .. "m|"u8], Marks.End);
 
+    /// <summary>The timers of the delivered records that expire, in the order of their dates. Version 0.6 ignores them.</summary>
+    public KeyRange Timers => KeyRange.Prefix((byte[])[.. _head, (byte)'e']);
+
     public string Lock => $"~subscription/{name}/{records.Prefix}";
 
     /// <summary>Returns the date of a mark, in milliseconds since the Unix epoch.</summary>
     public static long DateOf(Entry mark) => BinaryPrimitives.TryReadInt64BigEndian(mark.Value.Span, out var date) ? Math.Max(date, 0) : 0;
+
+    /// <summary>Returns the first date of a timer at which a record with this expiry is gone. Timers have whole seconds.</summary>
+    public static long DateAfter(long expiry) => ((expiry / TimeSpan.MillisecondsPerSecond) + 1) * TimeSpan.MillisecondsPerSecond;
 
     /// <summary>Returns the length that the record had when it was marked.</summary>
     public static int LengthOf(Entry mark) =>
@@ -50,6 +60,29 @@ internal sealed class SubscriptionKeys(RecordKeys records, string name)
         return key;
     }
 
+    /// <summary>Returns the key of a record's timer. With its value it is as long as the mark, so a full tenant admits the exchange.</summary>
+    public byte[] TimerOf(byte[] recordKey, long date) => [.. TimersAt(date), .. MarkOf(recordKey).AsSpan(_head.Length + 1)];
+
+    /// <summary>A damaged key is due at once, so that it hides no timer. The last date stands for all later ones, and is never due.</summary>
+    public long DateOfTimer(ReadOnlySpan<byte> key)
+    {
+        var digits = key[(_head.Length + 1)..];
+        if (digits.Length <= DateDigits || digits[..DateDigits].ContainsAnyExcept(Digits))
+            return 0;
+        var seconds = uint.Parse(digits[..DateDigits], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture);
+        return seconds == uint.MaxValue ? long.MaxValue : seconds * TimeSpan.MillisecondsPerSecond;
+    }
+
+    /// <summary>Returns the value of a mark without its date.</summary>
+    public byte[] TimerValue(byte[] recordKey, int length) => MarkValue(recordKey, 0, length)[sizeof(long)..];
+
+    public (byte[] Key, byte[] Value) MarkOfTimer(KeyEntry timer)
+    {
+        byte[] value = [.. new byte[sizeof(long)], .. timer.Entry.Value.Span];
+        BinaryPrimitives.WriteInt64BigEndian(value, DateOfTimer(timer.Key.Span));
+        return (MarkOf(OwnerOf(new Entry(value, 0, null)).ToArray()), value);
+    }
+
     public byte[] MarkValue(byte[] recordKey, long date, int length)
     {
         var value = new byte[MarkHeadBytes + recordKey.Length - records.PrefixBytes.Length];
@@ -62,4 +95,7 @@ internal sealed class SubscriptionKeys(RecordKeys records, string name)
     /// <summary>Returns the key of the record that a mark names.</summary>
     public ReadOnlyMemory<byte> OwnerOf(Entry mark) =>
         (byte[])[.. records.PrefixBytes, .. mark.Value.Span[Math.Min(MarkHeadBytes, mark.Value.Length)..]];
+
+    private byte[] TimersAt(long date) => [.. _head, (byte)'e', .. Encoding.UTF8.GetBytes(
+        Math.Clamp(date / TimeSpan.MillisecondsPerSecond, 0, uint.MaxValue).ToString("x8", CultureInfo.InvariantCulture))];
 }

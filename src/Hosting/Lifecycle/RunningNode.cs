@@ -8,6 +8,7 @@ using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Cluster.Balancing;
 using RaftKv.Hosting.Commands;
+using RaftKv.Hosting.Indexes;
 using RaftKv.Hosting.Metrics;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Ports;
@@ -47,6 +48,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     private readonly RefusedTenants _refusedTenants;
     private readonly LoadReports _loadReports;
     private readonly BalanceStatus _balancing;
+    private readonly DeclarationsKeeper _declarations;
     private readonly ReadinessKeeper _readiness;
     private readonly SingleNodeStart? _singleStart;
     private readonly KeeperLoop _keepers;
@@ -84,6 +86,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _absences = new AbsenceKeeper(Runtime);
         _refusedTenants = new RefusedTenants(node.Catalogue, Runtime);
         (_loadReports, _balancing) = (new LoadReports(Runtime, node.Options), new BalanceStatus(node.Catalogue));
+        _declarations = new DeclarationsKeeper(RecordSchemas.Of(node.DefaultClient.Context).Undeclared, open, node.Catalogue);
         _readiness = new ReadinessKeeper(Open, () => DescribeReadiness().Explain(Describe()), _timer, firstReady, _logger)
         {
             Restored = node.Tenants.Clients.Restored,
@@ -231,6 +234,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             Memory = MemoryDescription.Of(runtime.Memory),
             Backups = _node.Backups.Registry.Describe(),
             Balancing = _balancing.Description,
+            UndeclaredIndexes = _declarations.Undeclared,
             Scrub = _scrubber is { BytesPerSecond: > 0 } scrubber
                 ? new ScrubDescription
                 {
@@ -347,6 +351,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             new UpgradeWaitKeeper(Runtime, _logger),
             new FailoverKeeper(Failovers, Runtime),
             new CommandsKeeper(options.Commands, _node.Commands, Open, _node.Catalogue),
+            _declarations,
             new DamagedStores(Open, Open.Directory.Files, _logger),
             new DirectoryKeeper(Open),
             new ContainerKeeper(isReal ? ClientSockets.OfProcess : null, !options.OwnsProcess, _logger),

@@ -17,7 +17,7 @@ namespace RaftKv.Hosting.Collections;
 internal sealed class QueuePause(StoredQueue queue)
 {
     /// <summary>The prefix of the queue follows it in the key.</summary>
-    public const string KeyPrefix = "~paused/";
+    public const string KeyPrefix = LibraryKeys.Pauses;
 
     /// <summary>Time for which workers rely on a read that has found no pause. It does not follow the clock of a test.</summary>
     public static readonly TimeSpan ReadInterval = TimeSpan.FromSeconds(1);

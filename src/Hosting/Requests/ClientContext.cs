@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using System.Text.Json.Serialization.Metadata;
 using Microsoft.Extensions.Logging;
@@ -47,6 +48,9 @@ internal sealed class ClientContext(ClientClock clock)
     public ILogger Logger { get; set => TypeWarnings.SetLogger(field = value); } = NullLogger.Instance;
 
     public TypeWarnings TypeWarnings { get; } = new();
+
+    /// <summary>Prefixes of the record sets whose guard has refused a write in any tenant. They write with their own kinds from then on.</summary>
+    public ConcurrentDictionary<string, bool> GuardedSets { get; } = [];
 
     public ServiceProblems Problems { get; } = new(clock.Application);
 

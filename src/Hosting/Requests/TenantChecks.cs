@@ -148,8 +148,8 @@ internal static class TenantChecks
     }
 
     /// <summary>Returns an exception that names a key.</summary>
-    public static WrongValueException WrongValue(string sentence, byte[] key) =>
-        new($"{sentence} Key: '{Engine.PrintableText.OfKey(key)}'.") { Key = key };
+    public static WrongValueException WrongValue(string sentence, byte[] key, string? guardedSet = null) =>
+        new($"{sentence} Key: '{Engine.PrintableText.OfKey(key)}'.") { Key = key, GuardedSet = guardedSet };
 
     /// <summary>Returns the exception for a call of a disposed node.</summary>
     public static ObjectDisposedException NodeDisposed() => new("RaftKvNode", "The node is disposed. The request had no effect.");
@@ -194,6 +194,8 @@ internal static class TenantChecks
             new ArgumentException(
                 "The key is in another partition of the tenant than the lease: give both the same {tag}. Nothing was changed."),
         ResultStatus.Deadlock => new DeadlockException(DescribeDeadlock(result, time)),
+        ResultStatus.StaleToken when TokenRefusal.Read(result) is { IsOfRecordSet: true } refusal =>
+            new WrongValueException($"{refusal.Describe()} Nothing was changed.") { GuardedSet = Encoding.UTF8.GetString(refusal.Lock) },
         ResultStatus.StaleToken => StaleFencingTokenException.Of(TokenRefusal.Read(result)),
         ResultStatus.Conflict => new UnavailableException(UnavailableCause.Overloaded, "The transaction has not ended yet: repeat the call."),
         ResultStatus.Refused => new CommandRefusedException(Encoding.UTF8.GetString(result.Body)),
@@ -223,7 +225,8 @@ internal static class TenantChecks
         return null;
     }
 
-    private static WrongValueException WithKey(Exception error, byte[] key) => WrongValue(error.Message, key);
+    private static WrongValueException WithKey(Exception error, byte[] key) =>
+        WrongValue(error.Message, key, (error as WrongValueException)?.GuardedSet);
 
     private static byte[]? OnlyKeyOf(CommandKind kind, ReadOnlySpan<byte> body)
     {

@@ -263,11 +263,10 @@ internal sealed class TenantClient(
     }
 
     /// <summary>Gives an encoded command its kind that no quota of keys or bytes refuses, if the cluster has the feature level.</summary>
-    public void WaiveQuota(Span<byte> command, CommandKind kind)
-    {
-        if (_executor.FeatureLevel >= FeatureLevel.Of(kind))
-            CommandEnvelope.SetKind(command, kind);
-    }
+    public void WaiveQuota(Span<byte> command, CommandKind kind) => CommandEnvelope.SetKind(command, Prefer(kind));
+
+    /// <summary>Returns a variant of a command if the cluster has its level, and otherwise the plain kind.</summary>
+    public CommandKind Prefer(CommandKind variant) => _executor.FeatureLevel >= FeatureLevel.Of(variant) ? variant : variant.ToPlain();
 
     /// <summary>Shows in the health check that a service of this tenant waits. Returns true if the caller should log the reason.</summary>
     /// <param name="service">Name of the service.</param>
@@ -305,6 +304,7 @@ internal sealed class TenantClient(
             CommandKind.CountRange => "Counts of ranges",
             _ when CommandTable.HasCommand(operation.Command.Span, static (kind, _) => kind == CommandKind.DeleteListed) => "Deletions of ranges",
             _ when CommandTable.HasCommand(operation.Command.Span, static (kind, _) => kind == CommandKind.RangeRequire) => "Ranges in transactions",
+            CommandKind.GuardSet or CommandKind.ListGuards => "Guards of record sets",
             CommandKind.TakePermits => "Rate limiters",
             >= CommandKind.QueueAdd and <= CommandKind.QueueClear => "Queues",
             _ when CommandTable.HasCommand(operation.Command.Span, static (kind, _) => kind is CommandKind.QueuePost or CommandKind.QueueCancel) =>

@@ -1,7 +1,9 @@
+using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Watches;
+using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Watches;
 
@@ -19,6 +21,9 @@ internal sealed class TenantFeed(Catalogue catalogue, GroupRequests requests, Le
 {
     private const int MaxDropped = 10_000;
 
+    /// <summary>Milliseconds for which the catalogue remembers a drop.</summary>
+    private const long DropMemory = 30 * TimeSpan.MillisecondsPerDay;
+
     private static readonly TimeSpan LongestWait = TimeSpan.FromSeconds(1), RetryPause = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan CollectTime = TimeSpan.FromMilliseconds(50);
 
@@ -35,6 +40,10 @@ internal sealed class TenantFeed(Catalogue catalogue, GroupRequests requests, Le
     private TaskCompletionSource? _nextChange;
 
     private TenantRecord DefaultRecord => TenantRecord.CreateDefault().At(catalogue.Executor.DefaultRoute);
+
+    /// <summary>Makes the feeds that begin later list a tenant as dropped.</summary>
+    public static void RememberDrop(CatalogueUpdate update, string name) =>
+        update.Put((byte[])[.. CatalogueKeys.DroppedPrefix, .. Encoding.UTF8.GetBytes(name)], [], Expiry.After(DropMemory));
 
     /// <inheritdoc cref="TenantFeeds.ReadAsync"/>
     public async Task<ChangedTenants> ReadAsync(long position, CancellationToken cancellationToken)
@@ -98,12 +107,14 @@ internal sealed class TenantFeed(Catalogue catalogue, GroupRequests requests, Le
                 $"Workers for all tenants need feature level {level}: {gate.DescribeObstacle(level)}.");
     }
 
-    /// <summary>Returns the records of all tenants, and null for each known tenant that was dropped.</summary>
+    /// <summary>Returns the records of all tenants, and null for each dropped one that is not listed as such yet.</summary>
     private async Task<Dictionary<string, TenantRecord?>> ListAsync(CancellationToken stop)
     {
+        var dropped = !isPrefix ? [] : await catalogue.ScanKeysAsync(CatalogueKeys.DroppedPrefix, stop)
+            .Select(static found => Catalogue.Text(found.Span[CatalogueKeys.DroppedPrefix.Length..])).ToListAsync(stop).ConfigureAwait(false);
         Dictionary<string, TenantRecord?> records;
         lock (_gate)
-            records = _routes.Keys.ToDictionary(static name => name, static _ => default(TenantRecord));
+            records = dropped.Except(_dropped).Union(_routes.Keys).ToDictionary(static name => name, static _ => default(TenantRecord));
         records[TenantRecord.Default] = DefaultRecord;
         await foreach (var entry in catalogue.ListTenantsAsync(stop).ConfigureAwait(false))
             records[entry.Name] = entry.Record;

@@ -145,7 +145,11 @@ internal sealed class TenantRecords(Catalogue catalogue, TenantPartitions partit
     {
         update.Require(entry.Key, entry.Revision);
         if (!TenantDatabase.IsName(name))
+        {
             update.Require(CatalogueKeys.LastRestore, await catalogue.CheckNotRestoredAsync(name, cancellationToken).ConfigureAwait(false));
+            TenantFeed.RememberDrop(update, name);
+        }
+
         var drop = DropOf(name, entry.Record);
         update.Delete(entry.Key).Delete(TenantChange.Of(name, entry.Record).Key).Put(drop.Key, drop.Write());
         SetShare(update, name, entry.Record, drops: true);

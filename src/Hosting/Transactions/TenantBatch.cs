@@ -154,10 +154,11 @@ public sealed class TenantBatch : IDisposable
 
     /// <summary>Writes a value. If its <see cref="WriteOptions.Condition"/> fails, the whole batch fails with an exception.</summary>
     /// <exception cref="ArgumentException">The key or the value is too long, or an option is not allowed.</exception>
-    public TenantBatch Put(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, WriteOptions options = default) => Put(key, value, options, null);
+    public TenantBatch Put(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, WriteOptions options = default) =>
+        Put(key, value, options, CommandKind.Put);
 
-    /// <summary>With a client, adds the put that its cluster admits beyond the quota.</summary>
-    internal TenantBatch Put(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, WriteOptions options, TenantClient? beyondQuota)
+    /// <summary>Adds a put, or one of its variants.</summary>
+    internal TenantBatch Put(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, WriteOptions options, CommandKind kind)
     {
         TenantChecks.Key(_limits, key.Length);
         TenantChecks.Value(_limits, value.Length);
@@ -168,7 +169,7 @@ public sealed class TenantBatch : IDisposable
         AddKeyHash(key);
         _command.Clear();
         PutCommand.Encode(_command, key.Span, value.Span, condition, expiry: expiry);
-        beyondQuota?.WaiveQuota(_command.WritableSpan, CommandKind.PutBeyondQuota);
+        CommandEnvelope.SetKind(_command.WritableSpan, kind);
         AddCommand();
         return this;
     }
@@ -179,13 +180,17 @@ public sealed class TenantBatch : IDisposable
 
     /// <summary>Removes a key. The batch succeeds if the key does not exist.</summary>
     /// <exception cref="ArgumentException">The key is too long.</exception>
-    public TenantBatch Delete(ReadOnlyMemory<byte> key)
+    public TenantBatch Delete(ReadOnlyMemory<byte> key) => Delete(key, CommandKind.Delete);
+
+    /// <summary>Adds a delete, or one of its variants.</summary>
+    internal TenantBatch Delete(ReadOnlyMemory<byte> key, CommandKind kind)
     {
         TenantChecks.Key(_limits, key.Length);
         using var use = new Use(this);
         AddKeyHash(key);
         _command.Clear();
         DeleteCommand.Encode(_command, key.Span);
+        CommandEnvelope.SetKind(_command.WritableSpan, kind);
         AddCommand();
         return this;
     }

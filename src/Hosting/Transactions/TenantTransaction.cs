@@ -141,6 +141,9 @@ public sealed partial class TenantTransaction
     /// <summary>True if no quota of keys or bytes refuses the puts of this attempt. A tenant's access token does not get that right.</summary>
     internal bool IsBeyondQuota { get; set; }
 
+    /// <summary>Lets the latest write of a key pass the guard of the record set with this prefix.</summary>
+    internal void NoteRecord(byte[] key, string set) => _writes[key] = _writes[key] with { Set = set };
+
     /// <summary>Returns the first key that has changed since it was read; null if there is none.</summary>
     internal ReadOnlyMemory<byte>? FindChange(TransactionSnapshot snapshot)
     {
@@ -246,4 +249,5 @@ public sealed partial class TenantTransaction
 /// <summary>Buffered write of a key.</summary>
 /// <param name="Value">New value; null to remove the key.</param>
 /// <param name="Options">Options for the expiry.</param>
-internal readonly record struct BufferedWrite(ReadOnlyMemory<byte>? Value, WriteOptions Options);
+/// <param name="Set">Prefix of the record set through which the key is written; null for none.</param>
+internal readonly record struct BufferedWrite(ReadOnlyMemory<byte>? Value, WriteOptions Options, string? Set = null);

@@ -12,6 +12,9 @@ namespace RaftKv.Hosting.Transactions;
 /// <summary>Runs the delegate of an interactive transaction until its reads are current, and commits its writes.</summary>
 internal static class TransactionRunner
 {
+    /// <summary>Limits the memory for the guards that a process has met, if its sets have drawn prefixes.</summary>
+    private const int MaxGuardedSets = 10_000;
+
     /// <summary>A read has the deadline of its transaction, and fails a moment later. Its exception has the true cause.</summary>
     private static readonly TimeSpan ReadGrace = TimeSpan.FromMilliseconds(250);
 
@@ -220,12 +223,19 @@ internal static class TransactionRunner
         transaction.AddQueueCommands(batch, followWrites: false);
         foreach (var collection in transaction.Collections)
             collection.AddWrites(batch);
+        // Only a guard proves that all nodes know the kinds of records.
+        List<string>? unguarded = null;
         foreach (var (key, write) in transaction.Writes)
         {
+            var (put, delete) = (CommandKind.Put, CommandKind.Delete);
+            if (write.Set is { } set && client.Context.GuardedSets.ContainsKey(set))
+                (put, delete) = (CommandKind.PutRecord, CommandKind.DeleteRecord);
+            else if (write.Set is not null)
+                (unguarded ??= []).Add(write.Set);
             if (write.Value is { } value)
-                batch.Put(key, value, write.Options, transaction.IsBeyondQuota ? client : null);
+                batch.Put(key, value, write.Options, transaction.IsBeyondQuota ? client.Prefer(CommandKind.PutBeyondQuota) : put);
             else
-                batch.Delete(key);
+                batch.Delete(key, delete);
         }
 
         transaction.AddQueueCommands(batch, followWrites: true);
@@ -238,6 +248,13 @@ internal static class TransactionRunner
                 return changed is null ? batch.ConditionAt(outcome.FailedCondition).Key : changed;
             transaction.OnCommitted();
             return null;
+        }
+        catch (WrongValueException e) when (e.GuardedSet is { } set && unguarded?.Contains(set) == true)
+        {
+            if (client.Context.GuardedSets.Count >= MaxGuardedSets)
+                client.Context.GuardedSets.Clear();
+            client.Context.GuardedSets[set] = true;
+            return await client.CommitAsync(transaction, options, retry, cancellationToken).ConfigureAwait(false);
         }
         catch (WrongValueException) when (transaction.ReadCount > 0)
         {

@@ -238,6 +238,7 @@ internal static class Replies
         ResultStatus.DifferentPartitions => result.Body is [2] ? ApartFromLock : result.Body.IsEmpty ? NotTogether : ApartFromLease,
         ResultStatus.QuotaExceeded => $"{QuotaCode} {PartitionQuota.Describe(result.Quota, result.QuotaLimit)} Nothing was changed.",
         ResultStatus.Deadlock => DescribeDeadlock(result, default),
+        ResultStatus.StaleToken when TokenRefusal.Read(result) is { IsOfRecordSet: true } refusal => $"ERR {refusal.Describe()} Nothing was changed.",
         ResultStatus.StaleToken => $"STALETOKEN {TokenRefusal.Read(result).Describe()} Nothing was changed.",
         ResultStatus.StreamRefused => StreamErrors.OfRead(new StreamRefusal(result)),
         ResultStatus.Skipped => "ERR the command could not be applied because of a defect and was skipped by an operator; nothing was changed",

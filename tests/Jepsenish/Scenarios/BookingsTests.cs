@@ -188,11 +188,16 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
     {
         for (var i = 0; i < Callers; i++)
             await PutAsync($"acme/members/m{i}", new Member("Member", $"{i}@example.com"));
-        using var batch = Acme.CreateBatch();
-        for (var i = 0; i < Imported; i++)
-            batch.Put($"booking/{i}i", JsonSerializer.Serialize(_acknowledged[$"{i}i"] = At("imported", "m0", i, i + 1), TypeOf<Booking>()));
-        await Acme.BatchAsync(batch);
-        await Bookings.VerifyIndexesAsync(repair: true);
+        foreach (var chunk in Enumerable.Range(0, Imported).Chunk(100))
+        {
+            await Acme.TransactAsync(async tx =>
+            {
+                foreach (var i in chunk)
+                    await Bookings.In(tx).PutAsync($"{i}i", _acknowledged[$"{i}i"] = At("imported", "m0", i, i + 1));
+            });
+        }
+
+        await Assert.ThrowsAsync<WrongValueException>(async () => await Acme.DeleteAsync("booking/0i"));
     }
 
     /// <summary>Competes with the other callers for a few hours of two rooms and for a few addresses, and cancels some bookings.</summary>

@@ -164,6 +164,7 @@ internal static class LayerRules
         ("src/Hosting/Node/InMemory", [$"{Engine}*", $"{Consensus}*"]),
         ("src/Hosting/Node/WarmUp", [.. Client, $"{Hosting}/Node*"]),
         ("src/Hosting/Commands/Announcements", [.. Client, $"{Hosting}/Commands", $"{Hosting}/Catalogue", $"{Hosting}/Node"]),
+        ("src/Hosting/Indexes/Announcements", [.. Client, $"{Hosting}/Indexes", $"{Hosting}/Catalogue", $"{Hosting}/Node"]),
         ("src/Hosting/Tenants", [.. Client, $"{Hosting}/Watches", $"{Hosting}/Catalogue", $"{Hosting}/Audit", $"{Hosting}/Node"]),
         ("src/Hosting/Cluster/Recovery", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Tenants"]),
         ("src/Hosting/Cluster", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Audit", $"{Hosting}/Node*", $"{Hosting}/Tenants",

@@ -58,6 +58,9 @@ public sealed class CatalogueRecordTests
             new CommandsRecord([new(1, ["a"])]).Write(),
             json => CommandsRecord.Read(json) is var record
                 ? (record with { Members = [.. record.Members.Select(m => m with { Names = [] })] }).Write() : []),
+        [typeof(DeclarationsRecord)] = (
+            new DeclarationsRecord([new(1, [new("p/", "age")], [new("p/", "email", "shop")])]).Write(),
+            json => DeclarationsRecord.Read(json) is var record ? (record with { Members = [record.Members[0] with { Number = 2 }] }).Write() : []),
         [typeof(BackupsRecord)] = (
             new BackupsRecord([new("n1", default) { Newest = new(default, default) }], new(default, default)).Write(),
             json => BackupsRecord.Read(json) is var record ? record.With(record.Archives[0] with { IsWriter = true }).Write() : []),

@@ -171,8 +171,11 @@ public sealed class RollbackTests
         var backup = await BackupAsync(cluster);
         await tenant.DeleteAsync("k");
         using var host = await StartAsync(
-            cluster, services => services.AddRaftKvCache().AddRaftKvSchedule("nightly", "30 2 * * *", "UTC", (_, _, _) => Task.CompletedTask));
+            cluster, services => services.AddRaftKvCache().AddRaftKvSchedule("nightly", "30 2 * * *", "UTC", (_, _, _) => Task.CompletedTask)
+                .AddRaftKvRecords("p/", Indexes.PersonJson.Default.Person, set => set.Guard().Index("email", person => person.Email))
+                .AddRaftKvSubscription("copy", "p/", Indexes.PersonJson.Default.Person, (_, _, _) => Task.CompletedTask));
         await host.Services.GetRequiredService<IDistributedCache>().SetStringAsync("page", "text");
+        await Wait.UntilAsync(async () => await tenant.CountAsync(KeyRange.Prefix("~index/")) == 3);
         await using var leader = await new Election(tenant, "reports").CampaignAsync("me");
         await tenant.Queue("schedule:hourly").EnqueueAsync("run");
         await using var limiter = tenant.RateLimiter(

@@ -1,6 +1,7 @@
 using System.Linq.Expressions;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Indexes;
 using RaftKv.Hosting.Tenants;
@@ -38,8 +39,6 @@ public class DeclaredSetTests
         await t.Tenant.DeleteRangeAsync(KeyRange.All);
         await AwaitIndexesAsync(t.RemoteTenant);
 
-        Assert.Equal(0, await t.Cluster.Tenant.CountAsync(KeyRange.All));
-        await app.Services.GetRequiredService<Tenant>().Records<Person>().PutAsync("a", new Person(null));
         await AwaitIndexesAsync(others.Open("default"));
         await app.StopAsync();
     }

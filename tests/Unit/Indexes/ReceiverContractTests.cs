@@ -159,7 +159,8 @@ public class ReceiverContractTests
         await t.Tenant.PutAsync("s", """{"version":7,"anchor":3,"resendVersion":null,"continuation":null,"unmarked":1,"behindSince":5}""");
         var state = SubscriptionState.Read([], await t.Tenant.GetAsync("s"))!;
         Assert.Equal(new(7, 3, null, null, 1), state);
-        var widest = new SubscriptionState(9_999_999_999_999_999, ulong.MaxValue, 9_999_999_999_999_999, null, 9_999_999_999, int.MaxValue);
+        var widest = new SubscriptionState(9_999_999_999_999_999, ulong.MaxValue, 9_999_999_999_999_999, null, 9_999_999_999, int.MaxValue)
+            .WithResendAt(long.MaxValue, 0);
         Assert.Equal(state.ToBytes().Length, widest.ToBytes().Length);
     }
 

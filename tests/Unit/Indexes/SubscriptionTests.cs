@@ -120,7 +120,7 @@ public class SubscriptionTests
         await t.People.RewriteAsync(1, person => person with { Age = person.Age % 20 });
         await receiver.AssertEqualAsync(t.Tenant);
         Assert.Equal(1, receiver.Resends);
-        Assert.Equal(0, await t.Cluster.Tenant.CountAsync(KeyRange.All));
+        Assert.Equal(subscriber == "tenant" ? 0 : 1, receiver.Stored.Count(batch => batch.Tenant == "default"));
     }
 
     [Fact]
@@ -250,6 +250,42 @@ public class SubscriptionTests
         await PassAsync(10);
         Assert.Equal((null, 2), (receiver.Find("000"), receiver.Resends));
         await receiver.AssertEqualAsync(other);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_drop_is_delivered_although_no_subscriber_ran_then(bool isClient)
+    {
+        await using var t = await IndexedTenant.StartAsync(records: 3);
+        await using var receiver = await Receiver.SubscribeAsync(t);
+        await t.Node.Tenants.CreateAsync("back");
+        await receiver.StopAsync();
+        await t.Node.Tenants.DropAsync(Acme);
+        await t.Node.Tenants.DropAsync("back");
+        var back = await t.Node.Tenants.CreateAsync("back");
+        await PeopleOf(back).PutAsync("a", new Person("a"));
+        // The feed of the node ends, and with it the drops that it has seen.
+        await PassAsync(60);
+        receiver.Subscribe(isClient ? t.Cluster.CreateClient().Tenants : t.Node.Tenants);
+        await PassAsync(10);
+        Assert.Null(receiver.Find("000"));
+        await receiver.AssertEqualAsync(back);
+    }
+
+    [Fact]
+    public async Task A_tenants_token_marks_its_changes_within_the_allowance_and_causes_no_resend()
+    {
+        await using var t = await IndexedTenant.StartAsync(partitions: 2, records: 20);
+        await using var receiver = await Receiver.SubscribeAsync(t);
+        var keys = await t.Tenant.CountAsync(KeyRange.All);
+        await t.Node.Tenants.AlterAsync(Acme, settings => settings with { MaxKeys = keys * 4 / 5 });
+        var token = await t.Node.Tenants.CreateTokenAsync(Acme);
+        var people = PeopleOf(t.Cluster.CreateClient(o => (o.Tenant, o.Token) = (Acme, token)).Tenant);
+        for (var i = 0; i < 5; i++)
+            await people.PutAsync($"{i:D3}", new Person($"{i}@x", 100 + i));
+        await receiver.AssertEqualAsync(t.Tenant);
+        Assert.Equal(1, receiver.Resends);
     }
 
     [Fact]
@@ -572,6 +608,9 @@ public class SubscriptionTests
         for (var i = 0; i < 20; i++)
             await t.People.PutAsync($"{i:D3}", new Person("new"));
         await Assert.ThrowsAsync<QuotaExceededException>(async () => await t.Tenant.PutAsync("more", ""));
+        // A node's writes can also exceed the allowance.
+        for (var i = 0; i < 40; i++)
+            await Testing.AllowanceTests.PutAsync(t.Tenant, $"own{i}");
         if (needsResend)
             await t.People.ResendAsync(Receiver.Name);
 
@@ -669,7 +708,7 @@ public class SubscriptionTests
     public async Task A_subscriber_that_cannot_begin_a_turn_lags()
     {
         await using var t = await IndexedTenant.StartAsync(records: 5, hasIndexes: false);
-        await t.Node.Tenants.AlterAsync(Acme, settings => settings with { MaxKeys = 5 });
+        await t.Node.Tenants.AlterAsync(Acme, settings => settings with { MaxKeys = 2 });
         await PassAsync(2);
         await using var receiver = new Receiver();
         var token = await t.Node.Tenants.CreateTokenAsync(Acme);
@@ -707,7 +746,6 @@ public class SubscriptionTests
         await cluster.Leader.Node.RestoreAsync(backup, new() { Tenants = ["default"], Replace = true });
         await PassAsync(10);
         Assert.Null(receiver.Find("lost", "default"));
-        Assert.Equal(1, await cluster.Tenant.CountAsync(KeyRange.All));
         await PeopleOf(cluster.Tenant).PutAsync("new", new Person("new"));
         await receiver.AssertEqualAsync(cluster.Tenant);
     }

@@ -62,9 +62,9 @@ public sealed class ClientPortTests : IAsyncLifetime
         const string Queries = "AwaitLock CountRange ElementBrowse ElementGet ElementRequire ElementScan EndReservation Get ListGuards ListRange "
             + "Preview QueueBrowse QueueList QueuePeek QueuePoll RangeRequire ReadTenure ReserveKeys SampleKeys Scan SortedSetGet SortedSetRange "
             + "SortedSetRequire StreamRange Watch";
-        const string Writes = "AcquireLock AcquireLockBeyondQuota CompareAndSet Custom Delete DeleteListed "
-            + "ElementPut ElementRemove Expire HashIncrement "
-            + "Increment ListPop ListPush OpenSession Put PutBeyondQuota QueueAdd QueueAddBeyondQuota QueueCancel QueueClear "
+        const string Writes = "AcquireLock AcquireLockBeyondQuota AcquireLockWithinAllowance CompareAndSet Custom Delete DeleteListed DeleteRecord "
+            + "ElementPut ElementRemove Expire GuardSet HashIncrement Increment ListPop ListPush OpenSession "
+            + "Put PutBeyondQuota PutRecord PutWithinAllowance QueueAdd QueueAddBeyondQuota QueueAddWithinAllowance QueueCancel QueueClear "
             + "QueueComplete QueueDeadLetter QueueExchange QueueMove QueuePost QueueRemove QueueSettle QueueTake QueueWork "
             + "ReleaseLock RenewLock ResolveOutcome SetGuard SortedSetAdd SortedSetRemove SortedSetRemoveRange "
             + "StreamAdd TakePermits WithdrawClaim";
@@ -174,11 +174,13 @@ public sealed class ClientPortTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_tenant_stays_within_its_keys_and_connections()
+    public async Task A_tenant_stays_within_its_allowance_and_connections()
     {
         using var raw = await CreateTenantAsync("a", new() { MaxKeys = 1, MaxConnections = 1 });
         Assert.Equal(ResultStatus.Ok, (await raw.WriteAsync(Put("1", 1))).Result);
-        var beyond = WithKind(CommandKind.PutBeyondQuota, Put("2", 1));
+        Assert.Equal(ResultStatus.QuotaExceeded, (await raw.WriteAsync(WithKind(CommandKind.PutRecord, Put("2", 1)))).Result);
+        Assert.Equal(ResultStatus.Ok, (await raw.WriteAsync(WithKind(CommandKind.PutBeyondQuota, Put("2", 1)))).Result);
+        var beyond = WithKind(CommandKind.PutBeyondQuota, Put("3", 1));
         Assert.Equal(ResultStatus.QuotaExceeded, (await raw.WriteAsync(beyond)).Result);
         Assert.Equal(ResultStatus.QuotaExceeded, (await raw.WriteAsync(Batch(beyond))).Result);
         using var second = await ConnectAsync(Node, "a", _token);

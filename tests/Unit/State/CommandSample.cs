@@ -113,6 +113,13 @@ internal sealed record CommandSample(Action<PooledBuffer> Encode)
         [CommandKind.PutBeyondQuota] = new(As(CommandKind.PutBeyondQuota, into => PutCommand.Encode(into, "text"u8, "new"u8))),
         [CommandKind.AcquireLockBeyondQuota] =
             new(As(CommandKind.AcquireLockBeyondQuota, into => AcquireLockCommand.Encode(into, "lock"u8, "owner"u8, 1_000, wait: false))),
+        [CommandKind.QueueAddWithinAllowance] = new(As(CommandKind.QueueAddWithinAllowance, QueueDriver.Add("mail", id: "id"))),
+        [CommandKind.PutWithinAllowance] = new(As(CommandKind.PutWithinAllowance, into => PutCommand.Encode(into, "text"u8, "new"u8))),
+        [CommandKind.AcquireLockWithinAllowance] =
+            new(As(CommandKind.AcquireLockWithinAllowance, into => AcquireLockCommand.Encode(into, "lock"u8, "owner"u8, 1_000, wait: false))),
+        [CommandKind.PutRecord] = new(As(CommandKind.PutRecord, into => PutCommand.Encode(into, "text"u8, "new"u8))),
+        [CommandKind.DeleteRecord] = new(As(CommandKind.DeleteRecord, EncodeDelete)),
+        [CommandKind.GuardSet] = new(into => GuardSetCommand.Encode(into, "guarded/"u8, isGuarded: true)),
         [CommandKind.QueuePeek] = new(QueueDriver.Peek) { Before = QueueDriver.Fill },
         [CommandKind.QueueMeasure] = new(into => QueueMeasureCommand.Encode(into, 0, [])) { Before = group => group.Apply(QueueDriver.Add("m")) },
         [CommandKind.QueueList] = new(into => QueueListCommand.Encode(into, 0, [], false, [])) { Before = QueueDriver.Fill },

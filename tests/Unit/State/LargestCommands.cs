@@ -53,6 +53,7 @@ internal static class LargestCommands
         or CommandKind.HashIncrementFloat or CommandKind.HyperLogLogAdd or CommandKind.SetMove or CommandKind.StreamSetId or CommandKind.StreamGroup
         or CommandKind.QueuePeek or CommandKind.QueueClear or CommandKind.Clear or CommandKind.Count or CommandKind.Usage or CommandKind.ReadTenure
         or CommandKind.Watch or CommandKind.ReadHistory or CommandKind.ListTransactions or CommandKind.RenewLock or CommandKind.AwaitLock
+        or CommandKind.GuardSet
         or CommandKind.SetGuard or CommandKind.ListGuards or CommandKind.OpenSession or CommandKind.ResolveOutcome or CommandKind.SkipEntry
         or CommandKind.CompareStates or CommandKind.SetFeatureLevel or CommandKind.SetPartition or CommandKind.DropPartition
         or CommandKind.BeginExport or CommandKind.BeginImport or CommandKind.Pause or CommandKind.Replace or CommandKind.SampleKeys
@@ -84,13 +85,14 @@ internal static class LargestCommands
 
     private static CommandSample? OfKeys(CommandKind kind) => kind switch
     {
-        CommandKind.Put or CommandKind.PutBeyondQuota =>
+        CommandKind.Put or CommandKind.PutBeyondQuota or CommandKind.PutWithinAllowance or CommandKind.PutRecord =>
             On(LongText, As(kind, into => PutCommand.Encode(into, "text"u8, new byte[LongestValue], returnOld: true))),
         CommandKind.CompareAndSet =>
             On(LongText, into => CompareAndSetCommand.Encode(into, "text"u8, Expectation.OfValue(new byte[LongestValue]), new byte[LongestValue])),
         CommandKind.Get or CommandKind.Append or CommandKind.SetRange or CommandKind.Expire or CommandKind.GetDelete or CommandKind.GetExpire =>
             Usual(kind, LongText),
-        CommandKind.Delete => On(Keys(Most / 2), With(Most / 2, DeleteCommand.EncodeEmpty, DeleteCommand.AddKey)),
+        CommandKind.Delete or CommandKind.DeleteRecord =>
+            On(Keys(Most / 2), As(kind, With(Most / 2, DeleteCommand.EncodeEmpty, DeleteCommand.AddKey))),
         CommandKind.Rename => On(Hash(CommandLimits.CopiedElementsCeiling), into => RenameCommand.Encode(into, Key, "to"u8, copy: true)),
         CommandKind.GetAny => On(Hash(CommandLimits.CopiedElementsCeiling), into => GetAnyCommand.Encode(into, Key)),
         CommandKind.PutAny => new(into => PutAnyCommand.Encode(into, Key, ValueKind.Hash,
@@ -178,7 +180,8 @@ internal static class LargestCommands
     {
         CommandKind.QueueImport => new(into => QueueImportCommand.Encode(into, "q"u8, new(default, null, new byte[LongestValue]))),
         CommandKind.QueuePost => new(QueueDriver.Post(new string('v', LongestValue), mode: PostMode.Plain)),
-        CommandKind.QueueAdd or CommandKind.QueueAddBeyondQuota => new(As(kind, QueueDriver.Add(new string('v', LongestValue)))),
+        CommandKind.QueueAdd or CommandKind.QueueAddBeyondQuota or CommandKind.QueueAddWithinAllowance =>
+            new(As(kind, QueueDriver.Add(new string('v', LongestValue)))),
         CommandKind.QueueTake => On(Messages, QueueDriver.Take(QueueTakeCommand.MaxSteps, attempts: 0)),
         CommandKind.QueueBrowse => On(Messages, into => QueueBrowseCommand.Encode(into, "q"u8, QueueBrowseCommand.MaxCount, 1_000, [])),
         CommandKind.QueueExchange or CommandKind.QueueWork => On(Messages, QueueDriver.Exchange(
@@ -221,7 +224,8 @@ internal static class LargestCommands
     private static CommandSample? OfLocks(CommandKind kind) => kind switch
     {
         CommandKind.ReleaseLock or CommandKind.WithdrawClaim => Usual(kind, LeasedKeys),
-        CommandKind.AcquireLock or CommandKind.AcquireLockBeyondQuota => Usual(kind, LeasedKeys) with { Time = 100_000 },
+        CommandKind.AcquireLock or CommandKind.AcquireLockBeyondQuota or CommandKind.AcquireLockWithinAllowance =>
+            Usual(kind, LeasedKeys) with { Time = 100_000 },
         CommandKind.RenewLocks => Usual(kind, Locks(RenewLocksCommand.MaxLocks)) with
         {
             Encode = With(RenewLocksCommand.MaxLocks, RenewLocksCommand.EncodeEmpty,

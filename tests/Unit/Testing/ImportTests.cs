@@ -201,7 +201,7 @@ public sealed class ImportTests : IAsyncLifetime
         var pipe = new Pipe(new(null, PipeScheduler.Inline, PipeScheduler.Inline, pauseWriterThreshold: 0));
         var import = Node.ImportAsync(pipe.Reader.AsStream(), new() { Tenant = "copy" });
         await pipe.Writer.WriteAsync(Encoding.UTF8.GetBytes(string.Concat(lines[..600])));
-        await Wait.UntilAsync(async () => await tenant.CountAsync(KeyRange.All) == 500);
+        await Wait.UntilAsync(async () => await tenant.CountAsync(KeyRange.Between("", "~")) == 500);
         await people.AddIndexAsync("name", ["Name"], new() { Unique = true });
         await pipe.Writer.WriteAsync(Encoding.UTF8.GetBytes(string.Concat(lines[600..])));
         await pipe.Writer.CompleteAsync();

@@ -166,6 +166,30 @@ public sealed class IdentityDuplicateTests
     }
 
     [Fact]
+    public async Task A_client_with_the_token_of_a_full_tenant_stores_the_rules_and_locks_an_account()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        await StoreAsVersion6Async(cluster, "email", 2);
+        var tenants = cluster.Nodes[0].Node.Tenants;
+        var (token, bytes) = (await tenants.CreateTokenAsync(Accounts), (await tenants.DescribeAsync(Accounts)).Bytes);
+        await tenants.AlterAsync(Accounts, settings => settings with { MaxBytes = bytes });
+        var services = new ServiceCollection().AddLogging().AddRaftKvClient(cluster.CreateClient(o => (o.Tenant, o.Token) = (Accounts, token)));
+        AddIdentity(services.AddTenant(Accounts), requiresUniqueEmail: true).AddRaftKvStores(Json, Accounts);
+        await using var provider = services.BuildServiceProvider();
+        foreach (var hosted in provider.GetServices<IHostedService>())
+            await hosted.StartAsync(default);
+        await HasRulesAsync(TenantOf(cluster), 3);
+
+        var users = provider.GetRequiredService<UserManager<TestUser>>();
+        var user = (await users.FindByIdAsync("u1"))!;
+        await Succeeds(users.SetLockoutEnabledAsync(user, true));
+        for (var guess = 0; guess < 5; guess++)
+            await Succeeds(users.AccessFailedAsync(user));
+        Assert.NotNull((await users.FindByIdAsync("u1"))!.LockoutEnd);
+        await Assert.ThrowsAsync<QuotaExceededException>(() => users.CreateAsync(Named("eve", "eve@example.com")));
+    }
+
+    [Fact]
     public async Task An_upgrade_adds_only_rules_to_the_definitions_and_stores_them_again_after_an_old_instance_has_dropped_them()
     {
         await using var cluster = await TestCluster.StartAsync();

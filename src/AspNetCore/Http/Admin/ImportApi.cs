@@ -18,7 +18,11 @@ internal static class ImportApi
             .WithMetadata(new RouteDescription("importKeys", "Stores the JSON lines of an export.", typeof(ImportReport))
             {
                 Body = typeof(byte[]),
-                Parameters = [new("overwrite", typeof(bool), "True to replace keys that exist.")],
+                Parameters =
+                [
+                    new("overwrite", typeof(bool), "True to replace keys that exist."),
+                    new("addIndexes", typeof(bool), "True to add the indexes of the file also to a tenant that has data."),
+                ],
             });
 
     private static async Task<(int Status, byte[] Body)> ImportAsync(HttpContext context, TenantDirectory tenants, string name)
@@ -29,7 +33,13 @@ internal static class ImportApi
             rate.MinDataRate = null;
         IgnoredInput.RequireNone(context);
         using var memory = tenants.Memory.Input.Begin(name);
-        var options = new ImportOptions { Tenant = name, Overwrite = ApiResponse.IsTrue(context, "overwrite"), HoldMemory = HoldAsync };
+        var options = new ImportOptions
+        {
+            Tenant = name,
+            Overwrite = ApiResponse.IsTrue(context, "overwrite"),
+            AddIndexes = ApiResponse.IsTrue(context, "addIndexes"),
+            HoldMemory = HoldAsync,
+        };
         return await ApiResponse.WaitAsync(context, async cancellation =>
         {
             try

@@ -176,6 +176,9 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
         if (cluster.Backups is { ArchiveAgeSeconds: null, AgeSeconds: null or > OldBackupSeconds } backups)
             yield return new($"Set up an archive. The cluster has no backup{(backups.AgeSeconds is null ? "" : " of the last two days")}. "
                 + "Give each node the setting --archive (ArchiveDirectory).");
+        if (cluster.UndeclaredIndexes is [var index, ..] indexes)
+            yield return new($"No running node declares the {index}{(indexes.Count > 1 ? ", nor some other indexes" : "")}. "
+                + "If no program needs such an index, drop it with DropIndexAsync.", indexes.Count > 1 ? "raftkv status" : null);
     }
 
     private static IEnumerable<ClusterProblem> Of(LiveDetails details)

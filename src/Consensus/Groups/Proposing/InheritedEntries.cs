@@ -72,7 +72,7 @@ internal sealed class InheritedEntries(RaftCore core, StateMachine machine)
     private bool IsOrdinary(CommandKind kind) => kind switch
     {
         // The first lock creates the lease clock, and the term must then begin with the report of an outage.
-        CommandKind.AcquireLock or CommandKind.AcquireLockBeyondQuota => machine.LeaseClock is not null,
+        _ when kind.ToPlain() == CommandKind.AcquireLock => machine.LeaseClock is not null,
         CommandKind.RenewLock or CommandKind.RenewLocks or CommandKind.KeepClaims or CommandKind.ReleaseLock or CommandKind.WithdrawClaim => true,
         CommandKind.OpenSession or CommandKind.ConfirmResults or CommandKind.ExpireDue or CommandKind.CompareStates => true,
         CommandKind.GroupBatch or CommandKind.TakePermits => true,

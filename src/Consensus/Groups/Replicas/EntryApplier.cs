@@ -381,8 +381,7 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
                 replica.Cuts.OnApplied(entry, result.Span);
             // A release may have granted the lock to a client that waits at a follower, so the followers get the commit
             // index at once. An acquisition is answered here.
-            if (Machine.GrantedClaims.Count > start.Granted
-                && CommandEnvelope.Kind(entry.Payload.Span) is not (CommandKind.AcquireLock or CommandKind.AcquireLockBeyondQuota))
+            if (Machine.GrantedClaims.Count > start.Granted && CommandEnvelope.Kind(entry.Payload.Span).ToPlain() != CommandKind.AcquireLock)
                 replica.Core.SendWithoutDelay();
         }
 

@@ -28,8 +28,11 @@ internal sealed record CommandDefinition(CommandKind Kind, CommandTraits Traits,
     /// </summary>
     public CheckOperands? ForClients { get; init; }
 
-    /// <summary>For a result of <see cref="BeyondQuota"/>: the kind that quotas refuse. A tenant's access token gets that one instead.</summary>
-    public CommandKind? LimitedKind { get; private init; }
+    /// <summary>The kind itself, or the one of which it is a variant for the library's own writes.</summary>
+    public CommandKind PlainKind { get; private init; } = Kind;
+
+    /// <summary>For a result of <see cref="BeyondQuota"/>: the kind that a tenant's access token gets instead.</summary>
+    public CommandKind? KindWithAllowance { get; private init; }
 
     /// <summary>
     /// Returns the user keys that a command reads or changes, locks included. Null if it names none: the command then concerns
@@ -106,27 +109,36 @@ internal sealed record CommandDefinition(CommandKind Kind, CommandTraits Traits,
         where TCommand : IRecordCommand<TCommand>, allows ref struct =>
         For<TCommand>(kind, traits) with { ReadKeys = ReadKey<TCommand>, EstimateCost = GetStoredLength<TCommand> };
 
-    /// <summary>
-    /// Returns the same command under a kind that no quota refuses. The library sends these for its own small keys: those of
-    /// singletons and schedules, the checks of indexes, and the marks of an administrator's import.
-    /// </summary>
-    public CommandDefinition BeyondQuota(CommandKind kind) => this with
+    /// <summary>Returns the same command under a kind that no quota refuses. The library sends these for its own small keys.</summary>
+    public CommandDefinition BeyondQuota(CommandKind kind, CommandKind withAllowance) => AsVariant(kind, static quota => quota.Waive()) with
     {
-        Kind = kind,
-        ForClients = ForClients,
-        LimitedKind = Kind,
-        Level = FeatureLevel.Of(kind),
+        KindWithAllowance = withAllowance,
         Traits = Traits | CommandTraits.NeedsNoMemory,
-        Apply = (context, body) =>
-        {
-            context.Quota.Waive();
-            return Apply!(context, body);
-        },
     };
+
+    /// <summary>Returns the same command under a kind that may fill the partition to twice its quota.</summary>
+    public CommandDefinition WithinAllowance(CommandKind kind) => AsVariant(kind, static quota => quota.Allow());
+
+    /// <summary>Returns the same command under the kind with which a guarded record set writes.</summary>
+    public CommandDefinition OfRecordSet(CommandKind kind) => AsVariant(kind, static _ => { });
 
     /// <summary>The value of <see cref="ForClients"/> for a command whose operands need no limit beyond its format.</summary>
     public static bool IsWellFormed<TCommand>(ref OperandCheck _, ReadOnlySpan<byte> body)
         where TCommand : ICommand<TCommand>, allows ref struct => TCommand.TryRead(body, out var _);
+
+    /// <summary>All variants are the library's own writes, so they pass the guards of record sets.</summary>
+    private CommandDefinition AsVariant(CommandKind kind, Action<QuotaCheck> setQuota) => this with
+    {
+        Kind = kind,
+        ForClients = ForClients,
+        Level = FeatureLevel.Of(kind),
+        Apply = (context, body) =>
+        {
+            setQuota(context.Quota);
+            context.Guards.PassesSets = true;
+            return Apply!(context, body);
+        },
+    };
 
     private static bool ReadAndApply<TCommand>(CommandContext context, ReadOnlySpan<byte> body)
         where TCommand : ICommand<TCommand>, allows ref struct

@@ -5,10 +5,16 @@ namespace RaftKv.Engine.State.Encoding;
 /// <summary>
 /// Body of a result that is <see cref="ResultStatus.StaleToken"/>. It begins like the result of a batch with a failed condition:
 /// 1 (1 byte), the condition's number (4), the token with which the lock is held (8, 0 if it is free). Then follow the given
-/// token (8, 0 for none), and the lock's name (the rest).
+/// token (8, 0 for none), and the lock's name (the rest). The guard of a record set gives <see cref="OfRecordSet"/> as the holder's token, and
+/// the set's prefix as the name.
 /// </summary>
 public readonly ref struct TokenRefusal
 {
+    internal const ulong OfRecordSet = ulong.MaxValue;
+
+    /// <summary>True if the write has bypassed a guarded record set, and no lock is concerned.</summary>
+    public bool IsOfRecordSet => Current == OfRecordSet;
+
     public ReadOnlySpan<byte> Lock { get; private init; }
 
     /// <summary>The given token; 0 for none.</summary>
@@ -32,6 +38,8 @@ public readonly ref struct TokenRefusal
 
     public string Describe()
     {
+        if (IsOfRecordSet)
+            return $"The key belongs to the guarded record set '{PrintableText.OfKey(Lock)}'. Change it through that set, or with an import.";
         var name = System.Text.Encoding.UTF8.GetString(Lock);
         var holder = Current == 0 ? "the lock is free" : $"it is held with token {Current}";
         return Shown == 0 ? $"The key is guarded by lock {name} and can be changed only with the fencing token of its exclusive holder: {holder}."

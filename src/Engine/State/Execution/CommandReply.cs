@@ -30,6 +30,7 @@ internal sealed class CommandReply(CommandContext context)
     {
         _refusal = ResultStatus.Ok;
         context.Quota.Reset();
+        context.Guards.PassesSets = false;
         return Buffer.Length;
     }
 

@@ -6,7 +6,7 @@ using RaftKv.Engine.Store;
 namespace RaftKv.Engine.State.Execution;
 
 /// <summary>
-/// Keys of the group that locks guard, and the lock tokens that the current entry has shown. <see cref="UserKeys"/> checks
+/// Keys of the group that locks or record sets guard, and the lock tokens that the current entry has shown. <see cref="UserKeys"/> checks
 /// it before every change of a user's key.
 /// </summary>
 /// <remarks>
@@ -29,6 +29,15 @@ internal sealed class GuardedKeys(IGroupState state, RecordWriter records)
 
     // The reason for the last refusal: the lock, and the token that was shown for it, if any.
     private Shown _missing = new([], 0, false);
+
+    // The prefix of the set that has caused the last refusal instead.
+    private byte[]? _bypassed;
+
+    /// <summary>True while a command of the library's own kinds runs, which may change the records of guarded sets.</summary>
+    public bool PassesSets { get; set; }
+
+    /// <summary>False if the command may change every key.</summary>
+    public bool AreInForce => !Current.IsEmpty || (Current.Sets.Count > 0 && !PassesSets);
 
     /// <summary>Guards of the partition whose keys the command sees.</summary>
     public PartitionGuards Current { get; private set; } = PartitionGuards.None;
@@ -92,13 +101,15 @@ internal sealed class GuardedKeys(IGroupState state, RecordWriter records)
     {
         if (!_shown.TryGetValue((_partition, lease), out var ended))
             return ResultStatus.DifferentPartitions;
-        _missing = ended;
+        (_missing, _bypassed) = (ended, null);
         return ResultStatus.StaleToken;
     }
 
     /// <summary>True if the entry may change the key.</summary>
     public bool Allows(ReadOnlySpan<byte> key)
     {
+        if (!PassesSets && (_bypassed = Current.FindSet(key)) is not null)
+            return false;
         for (var i = Current.IsEmpty ? -1 : Current.FindInnermost(key); i >= 0; i = Current.FindOuter(i))
         {
             if (!IsShown(Current.All[i]))
@@ -113,11 +124,17 @@ internal sealed class GuardedKeys(IGroupState state, RecordWriter records)
     /// </summary>
     public bool AllowsLock(ReadOnlySpan<byte> key) => Allows(key) || Current.IsLock(key);
 
-    /// <summary>True if the entry may change every key of the partition.</summary>
+    /// <summary>True if the entry may remove all keys of the partition. That bypasses no record set, because its definitions go too.</summary>
     public bool AllowsAll() => Current.All.All(IsShown);
 
     public void WriteRefusal(PooledBuffer result, LockRecords locks)
     {
+        if (_bypassed is not null)
+        {
+            TokenRefusal.Write(result, 0, _bypassed, 0, TokenRefusal.OfRecordSet);
+            return;
+        }
+
         locks.TryShowToken(_missing.Lock, 0, out var current);
         TokenRefusal.Write(result, 0, _missing.Lock, _missing.Token, current);
     }
@@ -170,7 +187,7 @@ internal sealed class GuardedKeys(IGroupState state, RecordWriter records)
     {
         if (_shown.Count > 0 && _shownLocks.GetValueOrDefault(KeyOf(guard.Lock)) > 0)
             return true;
-        _missing = new Shown(guard.Lock, 0, false);
+        (_missing, _bypassed) = (new Shown(guard.Lock, 0, false), null);
         return false;
     }
 

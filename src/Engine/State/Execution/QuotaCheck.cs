@@ -19,6 +19,7 @@ internal sealed class QuotaCheck(StagedState state, KeyHolds holds, LargeCollect
     private bool _mayOverdraw;
     private bool _isReserved;
     private bool _isWaived;
+    private bool _hasAllowance;
 
     /// <summary>True if a <see cref="TransactionQuota"/> judges the keys, bytes and elements after the last command.</summary>
     public bool IsDeferred { get; set; }
@@ -29,17 +30,24 @@ internal sealed class QuotaCheck(StagedState state, KeyHolds holds, LargeCollect
     /// <summary>True if a group of this feature level reports and reserves numbers of elements.</summary>
     public static bool CountsElements(int level) => level >= PartitionQuota.ElementsLevel;
 
-    public void Reset() => (_freed, _shrunk, _movedElements, _mayOverdraw, _isReserved, _isWaived) = (0, 0, 0, false, false, false);
+    public void Reset()
+    {
+        (_freed, _shrunk, _movedElements) = (0, 0, 0);
+        _mayOverdraw = _isReserved = _isWaived = _hasAllowance = false;
+    }
 
     /// <summary>Admits all writes of the command.</summary>
     public void Waive() => _isWaived = _isReserved = true;
+
+    /// <summary>Lets the command fill the partition to twice its keys, bytes and elements.</summary>
+    public void Allow() => _hasAllowance = true;
 
     /// <summary>
     /// True if the partition has room for this growth. The command's writes are then admitted, so that it cannot fail between two of them.
     /// </summary>
     public bool Reserve(Partition partition, int keys, long bytes, long elements)
     {
-        var quota = _isWaived ? default : partition.Quota;
+        var quota = _isWaived ? default : LimitsOf(partition);
         if (quota.MaxBytes != 0 && UsedBytesOf(partition) is var used && !Fits(quota.MaxBytes, used, used + bytes) && !TryOverdraw(QuotaKind.Bytes))
             return false;
         if (quota.MaxKeys != 0 && UsedKeysOf(partition) is var count && !Fits(quota.MaxKeys, count, count + keys) && !TryOverdraw(QuotaKind.Keys))
@@ -60,7 +68,7 @@ internal sealed class QuotaCheck(StagedState state, KeyHolds holds, LargeCollect
     /// <summary>Returns how many of the wanted elements the command may add. Negative if the partition has too many already.</summary>
     public long RoomForElements(Partition partition, long wanted)
     {
-        var quota = partition.Quota.MaxElements;
+        var quota = LimitsOf(partition).MaxElements;
         if (quota == 0)
             return wanted;
         // A moved element can make its target large, so that all elements there begin to count.
@@ -99,7 +107,7 @@ internal sealed class QuotaCheck(StagedState state, KeyHolds holds, LargeCollect
     /// <summary>True if the partition may store a value under the key, in place of the current one.</summary>
     public bool Admits(Partition partition, ReadOnlySpan<byte> key, ValueKind kind, ReadOnlySpan<byte> value)
     {
-        var quota = partition.Quota;
+        var quota = LimitsOf(partition);
         if (quota == default || _isReserved)
             return true;
         var users = new Space(partition.Number, Keyspace.User);
@@ -169,6 +177,10 @@ internal sealed class QuotaCheck(StagedState state, KeyHolds holds, LargeCollect
     private static bool Fits(long quota, long before, long after) => quota == 0 || after <= quota || after <= before;
 
     private static long Twice(long quota) => 2 * Math.Min(quota, long.MaxValue / 2);
+
+    private PartitionQuota LimitsOf(Partition partition) => _hasAllowance && partition.Quota is var quota
+        ? quota with { MaxKeys = Twice(quota.MaxKeys), MaxBytes = Twice(quota.MaxBytes), MaxElements = Twice(quota.MaxElements) }
+        : partition.Quota;
 
     private bool AdmitsElements(Partition partition, long added) =>
         added <= 0 || RoomForElements(partition, added) == added || TryOverdraw(QuotaKind.Elements);

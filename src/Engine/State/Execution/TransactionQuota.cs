@@ -7,6 +7,7 @@ namespace RaftKv.Engine.State.Execution;
 /// Judges the batches of an entry by their net growth. <see cref="QuotaCheck"/> admits the writes of an all-or-nothing batch and notes an
 /// overdraft. Only then does this class compare the usage with the quota. See docs/inside/transactions.md.
 /// Invariant: a partition grows beyond its share only if the whole transaction adds neither usage nor excess (<c>NetGrowthTests</c>).
+/// Puts within the allowance do not count while the partition ends within it (<c>AllowanceTests</c>).
 /// </summary>
 internal sealed class TransactionQuota(CommandContext context)
 {
@@ -14,7 +15,9 @@ internal sealed class TransactionQuota(CommandContext context)
 
     private readonly List<Part> _parts = [];
     private PartitionGrowth _before;
-    private PartitionGrowth? _beforeWaived;
+    private PartitionGrowth _allowed;
+    private PartitionGrowth _beforeCommand;
+    private CommandKind _kind;
     private uint? _overdrawnAt;
 
     /// <summary>True if a write of the entry was admitted beyond a quota.</summary>
@@ -32,19 +35,25 @@ internal sealed class TransactionQuota(CommandContext context)
     {
         if (context.Partition.Quota is { MaxBytes: 0, MaxKeys: 0, MaxElements: 0 } || !context.MayWrite || context.Level < Level)
             return false;
-        (_before, _overdrawnAt) = (context.Quota.ReadCounters(context.Partition), null);
+        (_before, _allowed, _overdrawnAt) = (context.Quota.ReadCounters(context.Partition), default, null);
         context.Quota.IsDeferred = isAllOrNothing;
         return true;
     }
 
-    public void BeginCommand(CommandKind kind) =>
-        _beforeWaived = kind == CommandKind.PutBeyondQuota ? context.Quota.ReadCounters(context.Partition) : null;
+    public void BeginCommand(CommandKind kind)
+    {
+        _kind = kind;
+        if (kind is CommandKind.PutBeyondQuota or CommandKind.PutWithinAllowance)
+            _beforeCommand = context.Quota.ReadCounters(context.Partition);
+    }
 
     public void EndCommand(uint number)
     {
         // A put that no quota refuses counts as made before the batch, so it cannot fail the other writes.
-        if (_beforeWaived is { } before)
-            _before = Subtract(context.Quota.ReadCounters(context.Partition), Subtract(before, _before));
+        if (_kind == CommandKind.PutBeyondQuota)
+            _before = AddGrowthOfCommand(_before);
+        else if (_kind == CommandKind.PutWithinAllowance)
+            _allowed = AddGrowthOfCommand(_allowed);
         if (context.Quota.HasOverdraft)
             _overdrawnAt ??= number;
     }
@@ -52,7 +61,7 @@ internal sealed class TransactionQuota(CommandContext context)
     public void EndBatch(int number)
     {
         var growth = Subtract(context.Quota.ReadCounters(context.Partition), _before);
-        _parts.Add(new Part(context.Partition, growth, number, _overdrawnAt));
+        _parts.Add(new Part(context.Partition, growth, _allowed, number, _overdrawnAt));
         HasOverdraft |= _overdrawnAt is not null;
         context.Quota.IsDeferred = context.Quota.HasOverdraft = false;
     }
@@ -73,11 +82,14 @@ internal sealed class TransactionQuota(CommandContext context)
             {
                 var first = parts.FirstOrDefault(static part => part.OverdrawnAt is not null, parts.First());
                 var (share, added) = (first.Partition.Quota.LimitOf(kind), parts.Sum(part => part.Growth.Of(kind)));
-                if (share == 0 || added == 0)
+                var allowed = Math.Max(0, parts.Sum(part => part.Allowed.Of(kind)));
+                if (share == 0 || (added == 0 && allowed == 0))
                     continue;
                 var used = context.Quota.UsageOf(first.Partition, kind);
-                growth[i].Usage += added;
                 growth[i].Excess += ExcessOf(used, share) - ExcessOf(used - added, share);
+                if (ExcessOf(used, share) == 0)
+                    added -= allowed;
+                growth[i].Usage += added;
                 if (added > 0 && used > share && first.OverdrawnAt is { } command)
                     overdraft ??= new Overdraft(first.Batch, command, kind, share);
             }
@@ -94,8 +106,11 @@ internal sealed class TransactionQuota(CommandContext context)
 
     private static long ExcessOf(long used, long share) => used <= share ? 0 : Math.Max(0, used - share - share);
 
+    private PartitionGrowth AddGrowthOfCommand(PartitionGrowth sum) =>
+        Subtract(context.Quota.ReadCounters(context.Partition), Subtract(_beforeCommand, sum));
+
     /// <summary>The first command of a batch that exceeded a share, with the quota that is still exceeded at the end.</summary>
     public readonly record struct Overdraft(int Batch, uint Command, QuotaKind Quota, long Share);
 
-    private readonly record struct Part(Partition Partition, PartitionGrowth Growth, int Batch, uint? OverdrawnAt);
+    private readonly record struct Part(Partition Partition, PartitionGrowth Growth, PartitionGrowth Allowed, int Batch, uint? OverdrawnAt);
 }

@@ -25,11 +25,11 @@ internal sealed class UserKeys(CommandContext context, StagedState state, Comman
     public void SelectPartition(uint partition) => _users = new Space(partition, Keyspace.User);
 
     /// <summary>
-    /// Returns false, and refuses the command, if a guard protects the key and the entry does not show the lock's token. A command that
+    /// Returns false, and refuses the command, if a guard protects the key from it. A command that
     /// changes several keys checks all of them before it writes.
     /// </summary>
     public bool GuardsAllow(ReadOnlySpan<byte> key) =>
-        context.Guards.Current.IsEmpty || context.Guards.Allows(key) || context.Reply.Refuse(ResultStatus.StaleToken);
+        !context.Guards.AreInForce || context.Guards.Allows(key) || context.Reply.Refuse(ResultStatus.StaleToken);
 
     /// <summary>
     /// True if log time has passed the record's expiry, which is cut to milliseconds: the key exists until that millisecond has ended. Locks
@@ -219,8 +219,17 @@ internal sealed class UserKeys(CommandContext context, StagedState state, Comman
     }
 
     /// <summary>True if no guard, transaction or quota has to judge the writes of these new keys one by one.</summary>
-    public bool CanAdd(in NewRecords records) =>
-        context.Guards.Current.IsEmpty && !context.Tracker.IsActive && !context.Holds.Any && context.Quota.HasRoomFor(context.Partition, records);
+    public bool CanAdd(in NewRecords records)
+    {
+        var guards = context.Guards.Current;
+        for (var i = 0; guards.Sets.Count > 0 && i < records.Count; i++)
+        {
+            if (guards.FindSet(records.KeyAt(i)) is not null)
+                return false;
+        }
+
+        return guards.IsEmpty && !context.Tracker.IsActive && !context.Holds.Any && context.Quota.HasRoomFor(context.Partition, records);
+    }
 
     /// <summary>True if a prepared transaction holds the key. False for the transaction that is being prepared.</summary>
     public bool IsHeldByOther(ReadOnlySpan<byte> key) =>

@@ -93,7 +93,7 @@ public static class CommandGrowth
 
         private long CostOf(CommandDefinition definition, StoredRecords records, ReadOnlySpan<byte> body)
         {
-            if (definition.EstimateCost is not { } estimate || definition.Kind == CommandKind.Put)
+            if (definition.EstimateCost is not { } estimate || definition.PlainKind == CommandKind.Put)
                 return body.Length;
             // The estimate of a copy looks up each source.
             if (definition.CopiesElements)

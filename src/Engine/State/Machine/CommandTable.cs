@@ -35,8 +35,11 @@ public static class CommandTable
     private static readonly CommandDefinition[] Definitions =
     [
         PutCommand.Definition,
-        PutCommand.Definition.BeyondQuota(CommandKind.PutBeyondQuota),
+        PutCommand.Definition.BeyondQuota(CommandKind.PutBeyondQuota, CommandKind.PutWithinAllowance),
+        PutCommand.Definition.WithinAllowance(CommandKind.PutWithinAllowance),
+        PutCommand.Definition.OfRecordSet(CommandKind.PutRecord),
         DeleteCommand.Definition,
+        DeleteCommand.Definition.OfRecordSet(CommandKind.DeleteRecord),
         CompareAndSetCommand.Definition,
         IncrementCommand.Definition,
         IncrementFloatCommand.Definition,
@@ -61,7 +64,8 @@ public static class CommandTable
         HyperLogLogAddCommand.Definition,
         HyperLogLogMergeCommand.Definition,
         QueueAddCommand.Definition,
-        QueueAddCommand.Definition.BeyondQuota(CommandKind.QueueAddBeyondQuota),
+        QueueAddCommand.Definition.BeyondQuota(CommandKind.QueueAddBeyondQuota, CommandKind.QueueAddWithinAllowance),
+        QueueAddCommand.Definition.WithinAllowance(CommandKind.QueueAddWithinAllowance),
         QueueTakeCommand.Definition,
         QueueSettleCommand.Definition,
         QueueSettleCommand.DeadLetterDefinition,
@@ -135,7 +139,8 @@ public static class CommandTable
         FenceTransactionCommand.Definition,
         ListTransactionsCommand.Definition,
         AcquireLockCommand.Definition,
-        AcquireLockCommand.Definition.BeyondQuota(CommandKind.AcquireLockBeyondQuota),
+        AcquireLockCommand.Definition.BeyondQuota(CommandKind.AcquireLockBeyondQuota, CommandKind.AcquireLockWithinAllowance),
+        AcquireLockCommand.Definition.WithinAllowance(CommandKind.AcquireLockWithinAllowance),
         RenewLockCommand.Definition,
         RenewLocksCommand.Definition,
         KeepClaimsCommand.Definition,
@@ -144,6 +149,7 @@ public static class CommandTable
         AwaitLockCommand.Definition,
         NoteOutageCommand.Definition,
         SetGuardCommand.Definition,
+        GuardSetCommand.Definition,
         ListGuardsCommand.Definition,
         OpenSessionCommand.Definition,
         ResolveOutcomeCommand.Definition,
@@ -306,13 +312,15 @@ public static class CommandTable
 
     /// <summary>Returns the check of a client's operands; null if clients cannot send this kind.</summary>
     /// <param name="kind">Any byte.</param>
-    /// <param name="limited">The kind of the same command to which quotas apply.</param>
-    public static CheckOperands? FindClientCheck(CommandKind kind, out CommandKind limited)
-    {
-        var definition = Find(kind);
-        limited = definition?.LimitedKind ?? kind;
-        return definition?.ForClients;
-    }
+    public static CheckOperands? FindClientCheck(CommandKind kind) => Find(kind)?.ForClients;
+
+    /// <summary>Returns the kind under which the command of a tenant's access token runs at a feature level. A quota bounds each of these.</summary>
+    public static CommandKind Limit(CommandKind kind, int level) => Find(kind) is { KindWithAllowance: { } allowed } definition
+        ? level >= FeatureLevel.Of(allowed) ? allowed : definition.PlainKind
+        : kind;
+
+    /// <inheritdoc cref="CommandDefinition.PlainKind"/>
+    public static CommandKind ToPlain(this CommandKind kind) => Find(kind)?.PlainKind ?? kind;
 
     internal static CommandDefinition? Find(CommandKind kind) => ByKind[(byte)kind];
 

@@ -7,6 +7,7 @@ using RaftKv.Engine.Encryption;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.State.Partitions;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Settings;
@@ -95,6 +96,8 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
                 executor.FeatureLevel,
                 buffers,
                 route => new PartitionImport(requests, reporter, route, restore.Order, backup.Header.Time.ToUnixTimeMilliseconds()))));
+            if (loads.Exists(static load => load.Guards.Any(static guards => guards.Sets.Count > 0)))
+                await RequireLevelAsync(PartitionGuards.SetsLevel, "The guarded record sets need", reporter, renewal.Token).ConfigureAwait(false);
             await LoadAsync(backup, loads, revisions, options, reporter, renewal.Token).ConfigureAwait(false);
             var last = await ActivateAsync(loads, backup, revisions, options, reporter, renewal.Token).ConfigureAwait(false);
             // A renewal would delay the commit.

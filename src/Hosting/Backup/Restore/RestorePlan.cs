@@ -51,7 +51,7 @@ internal static class RestorePlan
 
     /// <summary>
     /// Returns the guards of each new partition. A guard belongs to the partition of its lock. The halves of a divided partition may have
-    /// copies, which can be out of date.
+    /// copies, which can be out of date. The guard of a record set belongs to all partitions.
     /// </summary>
     /// <exception cref="RestoreException">The guards of several partitions do not fit into one.</exception>
     public static PartitionGuards[] GuardsOf(BackupTenant source, TenantMap target)
@@ -62,6 +62,8 @@ internal static class RestorePlan
         {
             if (!PartitionGuards.TryRead(source.Partitions[i].Guards ?? [], out var stored))
                 throw new RestoreException($"The guards of tenant {source.Name} in the backup are damaged.");
+            foreach (var prefix in stored.Sets.Where(prefix => !guards[0].HasSet(prefix)))
+                guards = Array.ConvertAll(guards, each => each.WithSet(prefix, isGuarded: true));
             foreach (var guard in stored.All)
             {
                 var hash = KeyPartitioner.HashOf(guard.Lock);

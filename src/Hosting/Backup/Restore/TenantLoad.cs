@@ -2,10 +2,12 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.State.Partitions;
+using RaftKv.Engine.Store;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting.Backup;
@@ -129,8 +131,8 @@ internal sealed class TenantLoad : IDisposable
     {
         if (record.IsElement)
             return _elements.Route(record);
-        // The default tenant keeps its id and its revisions, so nothing else would show a subscription that it was restored.
-        if (Target.IsDefault && LibraryKeys.IsSubscriptionAnchor(record.Key))
+        // Other tenants get new revisions, and may have no room to store such a key again.
+        if (Target.IsDefault && record.Header.Kind == ValueKind.Bytes && !LibraryKeys.RuleOf(record.Key, record.Value).IsRestored)
             return null;
         var import = Imports[Imports.Count == 1 ? 0 : _map.IndexOf(KeyPartitioner.HashOf(record.Key))];
         _elements.AddKey(record, import);

@@ -30,6 +30,9 @@ internal sealed class DeliveryProgress(ClientClock clock, SubscriptionOptions op
     /// <summary>Place of a resend that a full tenant has refused to store.</summary>
     public (long? ResendVersion, string? Continuation) UnstoredPlace { get; set; }
 
+    /// <summary>Date of the first timer; null if none is known.</summary>
+    public long? NextExpiry { get; set; }
+
     /// <summary>Version of the resend whose last batch waits for the refused records.</summary>
     public long? HeldResend { get; set; }
 
@@ -38,6 +41,16 @@ internal sealed class DeliveryProgress(ClientClock clock, SubscriptionOptions op
 
     /// <summary>Date of the oldest change that this instance knows as undelivered.</summary>
     public long? BehindSince => Volatile.Read(ref _behindSince) is var since and not Never ? since : null;
+
+    /// <summary>Returns the time until refused records or timers are due; null if there are none.</summary>
+    public TimeSpan? TimeUntilDue(long now)
+    {
+        var retry = RefusedSince is null ? default(TimeSpan?) : Retries.Left;
+        var expiry = NextExpiry is { } date ? TimeSpan.FromMilliseconds(Math.Clamp(date - now, 0, int.MaxValue)) : default(TimeSpan?);
+        return new[] { retry, expiry }.Min();
+    }
+
+    public void NoteTimer(long? date) => NextExpiry = new[] { NextExpiry, date }.Min();
 
     public void NoteBehind(long? date) => Volatile.Write(ref _behindSince, Math.Min(_behindSince, date ?? Never));
 

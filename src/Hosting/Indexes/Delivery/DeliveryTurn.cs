@@ -1,5 +1,6 @@
 using System.Runtime.ExceptionServices;
 using RaftKv.Hosting.Keys;
+using RaftKv.Hosting.Transactions;
 
 namespace RaftKv.Hosting.Indexes;
 
@@ -13,8 +14,13 @@ internal sealed class DeliveryTurn(
 {
     private const int BatchesPerRound = 3;
 
+    private readonly ExpiryTimers _timers = new(stored, cancellationToken);
     private long _nextVersion = view.State!.Version - SubscriptionState.VersionsPerTurn + 1;
     private long _batchBegan;
+
+    // Of the batch that was sent last: the records that can end by themselves, and the date at which they were read.
+    private List<KeyEntry> _ending = [];
+    private long _readAt;
 
     /// <summary>The pause that a failed batch asks for; zero if none has failed.</summary>
     public TimeSpan Pause { get; private set; }
@@ -27,7 +33,11 @@ internal sealed class DeliveryTurn(
 
     private SubscriptionState State => view.State!;
 
+    private long Now => stored.Records.Client.WallNow;
+
     private RetrySchedule Retries => progress.Retries;
+
+    private bool IsTimerDue => progress.NextExpiry <= Now;
 
     /// <summary>Sends up to one batch of each kind. Returns false if the turn is over.</summary>
     /// <remarks>A failed change ends the turn, because another instance may reach the receiver.</remarks>
@@ -36,6 +46,8 @@ internal sealed class DeliveryTurn(
         progress.NoteBehind(progress.RefusedSince);
         if (State.ResendVersion is { } resend)
             progress.NoteBehind(SubscriptionState.DateOf(resend));
+        if (IsTimerDue)
+            await FireTimersAsync().ConfigureAwait(false);
         return (progress.RefusedSince is null || !Retries.IsDue || await RetryRefusedAsync().ConfigureAwait(false))
             && await SendChangesAsync().ConfigureAwait(false)
             && (State.ResendVersion is null || await SendPageAsync().ConfigureAwait(false))
@@ -62,7 +74,7 @@ internal sealed class DeliveryTurn(
         // The new value of a record replaces a refused one.
         var refusals = progress.RefusedSince is null ? [] : await stored.ReadRefusalsAsync(marks.Items).ConfigureAwait(false);
         var failure = await TrySendAsync(walk, marks).ConfigureAwait(false);
-        HasMore = walk.Continuation is not null;
+        HasMore = walk.Continuation is not null || IsTimerDue;
         if (failure is null)
             return await TryConfirmAsync([.. marks.Items, .. refusals], refusals.Count > 0).ConfigureAwait(false);
         NoteFailure(failure);
@@ -85,8 +97,10 @@ internal sealed class DeliveryTurn(
     {
         var place = progress.UnstoredPlace.ResendVersion == State.ResendVersion ? progress.UnstoredPlace.Continuation : State.Continuation;
         var mayDrop = await MayDropAsync().ConfigureAwait(false);
-        var (page, drops) = (default(RangePage<KeyEntry>)!, false);
+        var (page, drops, isOver) = (default(RangePage<KeyEntry>)!, false, false);
         var failure = await TryHandleAsync(ReadAsync).ConfigureAwait(false);
+        if (isOver)
+            return false;
         progress.Resend.Advance(page, isAccepted: failure is null);
         HasMore |= page.Continuation is not null || !IsResendHeld();
         progress.HeldResend = null;
@@ -98,7 +112,7 @@ internal sealed class DeliveryTurn(
             NoteFailure(failure);
             if (page.Items is not [var record])
                 return true;
-            if (!await TryRefuseAsync(record.Key, stored.Records.Client.WallNow, record.Entry.Value.Length, null).ConfigureAwait(false))
+            if (!await TryRefuseAsync(record.Key, Now, record.Entry.Value.Length, null).ConfigureAwait(false))
                 return false;
         }
         else if (drops)
@@ -117,7 +131,11 @@ internal sealed class DeliveryTurn(
             // A held resend has seen the last record. Later ones have marks.
             page = IsResendHeld() ? new() : await stored.ReadRecordsAsync(progress.Resend.Size, place).ConfigureAwait(false);
             drops = page.Continuation is null && mayDrop;
-            return new(page.Items, [], BeginBatch(), drops ? State.ResendVersion : null);
+            _readAt = Now;
+            // No mark would remember these records if the turn ended after the handler.
+            isOver = !await TryStartTimersAsync(
+                [.. page.Items.Where(ExpiryTimers.Ends).Select(static record => (record, default(KeyEntry?)))]).ConfigureAwait(false);
+            return isOver ? new([], [], 0) : new(page.Items, [], BeginBatch(), drops ? State.ResendVersion : null);
         }
     }
 
@@ -126,23 +144,59 @@ internal sealed class DeliveryTurn(
         try
         {
             progress.UnstoredPlace = default;
-            var state = State with { Continuation = next, ResendVersion = next is null ? null : State.ResendVersion };
-            if (await stored.TryStoreAsync(view, state).ConfigureAwait(false) is not { } changed)
-                return false;
-            view = changed;
+            return await TryStoreAsync(next is null ? State.EndResend(Now) : State with { Continuation = next }).ConfigureAwait(false);
         }
         catch (RaftKvException e) when (Obstacles.Of(e) == Obstacle.Full && next is not null)
         {
             progress.UnstoredPlace = (State.ResendVersion, next);
+            return true;
         }
+    }
 
+    /// <summary>Returns false if the turn is over.</summary>
+    private async Task<bool> TryStoreAsync(SubscriptionState state)
+    {
+        if (await stored.TryStoreAsync(view, state).ConfigureAwait(false) is not { } changed)
+            return false;
+        view = changed;
         return true;
+    }
+
+    /// <summary>Without room for the timers, a resend delivers the end of their records. Returns false if the turn is over.</summary>
+    private async Task<bool> TryStartTimersAsync(List<(KeyEntry Record, KeyEntry? Mark)> records)
+    {
+        try
+        {
+            progress.NoteTimer(await _timers.StartAsync(records, _readAt).ConfigureAwait(false));
+            return true;
+        }
+        catch (RaftKvException e) when (Obstacles.Of(e) == Obstacle.Full)
+        {
+            var state = State.WithResendAt(records.Min(each => ExpiryTimers.DateFor(each.Record.Entry, _readAt)), Now);
+            return state == State || await TryStoreAsync(state).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Timers without room for their marks wait, because only the delivery of other marks frees it.</summary>
+    private async Task FireTimersAsync()
+    {
+        try
+        {
+            await _timers.FireAsync(subscriber.Options.MaxBatchSize).ConfigureAwait(false);
+            progress.NextExpiry = await _timers.ReadNextAsync().ConfigureAwait(false);
+        }
+        catch (RaftKvException e) when (Obstacles.Of(e) == Obstacle.Full)
+        {
+            progress.NextExpiry = Now + (long)DeliveryProgress.GiveWayTime.TotalMilliseconds;
+            Pause = Pause > DeliveryProgress.GiveWayTime ? Pause : DeliveryProgress.GiveWayTime;
+        }
     }
 
     /// <summary>Sends marked records, and advances their walk. Returns the handler's exception.</summary>
     private async Task<Exception?> TrySendAsync(BatchWalk walk, RangePage<KeyEntry> marks)
     {
         var isAccepted = false;
+        _ending = [];
         try
         {
             progress.NoteBehind(marks.Items.Min(static mark => (long?)SubscriptionKeys.DateOf(mark.Entry)));
@@ -163,6 +217,7 @@ internal sealed class DeliveryTurn(
     {
         var (batch, failure) = await stored.RetryAsync(() => subscriber.TryHandleAsync(stored.Records, read, cancellationToken))
             .ConfigureAwait(false);
+        _ending = [.. batch.Records.Where(ExpiryTimers.Ends)];
         if (failure is not null)
             cancellationToken.ThrowIfCancellationRequested();
         else if (batch.HasKeys)
@@ -173,7 +228,7 @@ internal sealed class DeliveryTurn(
     /// <summary>Returns the version of a batch that has been read.</summary>
     private long BeginBatch()
     {
-        _batchBegan = subscriber.Clock.GetTimestamp();
+        (_batchBegan, _readAt) = (subscriber.Clock.GetTimestamp(), Now);
         return _nextVersion++;
     }
 
@@ -209,16 +264,32 @@ internal sealed class DeliveryTurn(
         return true;
     }
 
-    /// <summary>Deletes the marks of an accepted batch. Returns false if the turn is over.</summary>
+    /// <summary>Deletes the marks of an accepted batch, or replaces them by timers. Returns false if the turn is over.</summary>
     private async Task<bool> TryConfirmAsync(IReadOnlyList<KeyEntry> marks, bool hasRefusals)
     {
         // The receiver ignores this batch if it has got one of a later turn, so the marks must stay then.
         var present = await stored.ReadAsync(followsBatch: marks.Count > 0).ConfigureAwait(false);
         if (!present.IsSameTurn(view))
             return false;
+        if (_ending.Count > 0 && !await TryStartTimersAsync(FindMarksOfEnding(marks)).ConfigureAwait(false))
+            return false;
         await stored.DeleteMarksAsync(marks).ConfigureAwait(false);
         if (hasRefusals)
             progress.RefusedSince = await stored.ReadRefusedSinceAsync().ConfigureAwait(false);
         return !present.NeedsResend;
+    }
+
+    /// <summary>Returns the first mark of each delivered record that can end.</summary>
+    private List<(KeyEntry Record, KeyEntry? Mark)> FindMarksOfEnding(IReadOnlyList<KeyEntry> marks)
+    {
+        var records = _ending.ToDictionary(static record => record.Key, KeyComparer.Instance);
+        var found = new List<(KeyEntry, KeyEntry?)>();
+        foreach (var mark in marks)
+        {
+            if (records.Remove(stored.Keys.OwnerOf(mark.Entry), out var record))
+                found.Add((record, mark));
+        }
+
+        return found;
     }
 }

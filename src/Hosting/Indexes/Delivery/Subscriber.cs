@@ -122,8 +122,7 @@ internal sealed partial class Subscriber(
     private async Task<Exception?> TryCallHandlerAsync(RecordStore store, RawBatch batch, CancellationToken cancellationToken)
     {
         RequestMetrics.ResumeSpans();
-        // An unused default tenant gets empty batches while the application is idle.
-        var span = Activity.Current = batch.HasKeys && Tracing.HasListeners ? Tracing.Start($"deliver {name}", ActivityKind.Consumer) : null;
+        var span = Activity.Current = Tracing.HasListeners ? Tracing.Start($"deliver {name}", ActivityKind.Consumer) : null;
         span?.SetTag("db.namespace", store.Client.Name);
         Exception? failure = null;
         try

@@ -12,13 +12,15 @@ namespace RaftKv.Hosting.Indexes;
 /// <param name="State">The progress; null before the first turn.</param>
 /// <param name="Unmarked">See <see cref="StoredIndexes.Unmarked"/>.</param>
 /// <param name="Generation">The reader's <see cref="SubscriptionOptions.Generation"/>.</param>
-internal sealed record SubscriptionView(bool IsDefined, ulong? Anchor, SubscriptionState? State, long Unmarked, int Generation)
+/// <param name="Now">The reader's date.</param>
+internal sealed record SubscriptionView(bool IsDefined, ulong? Anchor, SubscriptionState? State, long Unmarked, int Generation, long Now)
 {
     /// <summary>True if the state belongs to the present records.</summary>
     public bool IsAnchored => Anchor is not null && State?.Anchor == Anchor;
 
     /// <summary>True if the next turn begins a resend. Writes without a mark let a running resend end first, or it might never end.</summary>
-    public bool NeedsResend => !IsAnchored || State!.Generation < Generation || (State.ResendVersion is null && State.Unmarked != Unmarked);
+    public bool NeedsResend => !IsAnchored || State!.Generation < Generation || State.FindDueDate() <= Now
+        || (State.ResendVersion is null && State.Unmarked != Unmarked);
 
     public bool IsSameTurn(SubscriptionView other) => (IsDefined, Anchor, State) == (other.IsDefined, other.Anchor, other.State);
 }
@@ -122,22 +124,27 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
     public async Task<long?> ReadRefusedSinceAsync() =>
         await ReadFirstAsync(Keys.Refusals).ConfigureAwait(false) is { } first ? SubscriptionKeys.DateOf(first.Entry) : null;
 
-    public async Task<KeyEntry?> ReadFirstAsync(KeyRange marks) =>
-        (await ReadMarksAsync(marks, 1, null).ConfigureAwait(false)).Items is [var first] ? first : null;
+    public async Task<KeyEntry?> ReadFirstAsync(KeyRange range) => await ReadKeysAsync(range, 1).ConfigureAwait(false) is [var first] ? first : null;
+
+    public async Task<IReadOnlyList<KeyEntry>> ReadKeysAsync(KeyRange range, int limit) =>
+        (await RetryAsync(() => ReadPageAsync(range, limit, null)).ConfigureAwait(false)).Items;
 
     /// <summary>Returns the next marks whose records fit into a batch.</summary>
     public async Task<RangePage<KeyEntry>> ReadMarksAsync(KeyRange marks, int limit, string? continuation)
     {
         var page = await RetryAsync(() => ReadPageAsync(marks, limit, continuation)).ConfigureAwait(false);
-        // Each record counts as an operation. The other half of the quota stays for the tenant's other calls.
-        var quota = page.Items.Count <= FewMarks ? 0 : await ReadQuotaAsync().ConfigureAwait(false);
-        var most = quota == 0 ? page.Items.Count : Math.Clamp(quota / 2, 1, page.Items.Count);
+        var most = await LimitAsync(page.Items.Count).ConfigureAwait(false);
         var (count, bytes) = (0, 0L);
         while (count < most && bytes < MaxBatchBytes)
             bytes += SubscriptionKeys.LengthOf(page.Items[count++].Entry);
         return count == page.Items.Count ? page
             : new() { Items = [.. page.Items.Take(count)], Continuation = Continuations.Encode(page.Items[count - 1].Key.Span) };
     }
+
+    /// <summary>Returns how many of these operations a step may have. The other half of the quota stays for the tenant's other calls.</summary>
+    public async Task<int> LimitAsync(int operations) =>
+        operations > FewMarks && await ReadQuotaAsync().ConfigureAwait(false) is > 0 and var quota
+            ? (int)Math.Clamp(quota / 2, 1, operations) : operations;
 
     /// <inheritdoc cref="IndexSteps.RetryAsync"/>
     public Task<T> RetryAsync<T>(Func<Task<T>> step) => _steps.RetryAsync(step);
@@ -193,7 +200,7 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
             .AsTask();
 
     /// <summary>A step that follows a batch waits until the quota has paid for it. If it gave up, the same batch would come for ever.</summary>
-    private Task<T> RetryAsync<T>(bool followsBatch, Func<Task<T>> step) =>
+    public Task<T> RetryAsync<T>(bool followsBatch, Func<Task<T>> step) =>
         _steps.RetryAsync(() => Client.SendPageAsync(followsBatch, () => new ValueTask<T>(step()), null, cancellationToken).AsTask());
 
     private Task<bool> TryPutAsync(SubscriptionView view, byte[] key, byte[] value) => TryChangeAsync(view, transaction =>
@@ -218,6 +225,7 @@ internal sealed class SubscriptionStore(RecordStore store, string name, Cancella
     {
         var stored = store.Remember(entries[0]).Stored;
         var anchor = entries[1] is { } entry && entry.Text == Origin ? entry.Revision : default(ulong?);
-        return new(stored.HasSubscription(name), anchor, SubscriptionState.Read(Keys.State, entries[2]), stored.Unmarked, Generation);
+        var state = SubscriptionState.Read(Keys.State, entries[2]);
+        return new(stored.HasSubscription(name), anchor, state, stored.Unmarked, Generation, Client.WallNow);
     }
 }

@@ -1,5 +1,4 @@
 using System.Runtime.ExceptionServices;
-using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Locks;
 using RaftKv.Hosting.Requests;
 
@@ -36,6 +35,8 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
 
     private ClientClock Clock => subscriber.Clock;
 
+    private TimeSpan? TimeUntilDue => _progress.TimeUntilDue(_store?.Client.WallNow ?? 0);
+
     public void Notify(bool isDropped)
     {
         // Only one of the feeds lists drops, and the other one can name the tenant later.
@@ -63,9 +64,9 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
                 else
                 {
                     _progress.NoteCaughtUp();
-                    var stay = _progress.RefusedSince is null ? TimeToOutlastHighestVersion() : _progress.Retries.Left;
+                    var stay = TimeUntilDue ?? TimeToOutlastHighestVersion();
                     await AwaitChangeAsync(stay, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                    if (_progress.RefusedSince is null && subscriber.TryRemove(tenant))
+                    if (TimeUntilDue is null && subscriber.TryRemove(tenant))
                         return;
                     pause = SubscriptionOptions.CollectTime;
                 }
@@ -100,14 +101,15 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
     private TimeSpan TimeToOutlastHighestVersion() => _store is { } store
         ? TimeSpan.FromMilliseconds(SubscriptionState.DateOf(_highestVersion) - store.Client.WallNow) + IdleTime : TimeSpan.Zero;
 
-    /// <summary>Also stores the subscription if the tenant lacks it, and tells the receiver of a tenant that cannot store it.</summary>
+    /// <summary>Also stores the subscription if the tenant lacks it, and tells the receiver of a dropped tenant.</summary>
     private async Task<bool> HasWorkAsync(CancellationToken stop)
     {
         if (subscriber.Options.TenantFilter?.Invoke(tenant) == false)
             return false;
         var store = _store = subscriber.Open(tenant);
         var stored = OpenSubscription(stop);
-        _progress.RefusedSince = null;
+        var hadTimer = _progress.NextExpiry is not null;
+        (_progress.RefusedSince, _progress.NextExpiry) = (null, null);
         // A turn that begins after the following reads has at least this version.
         var now = store.Client.WallNow * TimeSpan.MicrosecondsPerMillisecond;
         // The tenant may be back already.
@@ -123,17 +125,14 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
         {
             // In this order, the view shows the generation of each turn that has deleted a mark.
             mark = await stored.ReadFirstAsync(stored.Keys.Marks).ConfigureAwait(false);
+            // Another instance can exchange a mark and a timer meanwhile, in either direction.
+            _progress.NextExpiry = await new ExpiryTimers(stored, stop).ReadNextAsync().ConfigureAwait(false);
+            if (hadTimer)
+                mark ??= await stored.ReadFirstAsync(stored.Keys.Marks).ConfigureAwait(false);
             view = await stored.ReadAsync().ConfigureAwait(false);
         }
         catch (RaftKvException e) when (Obstacles.Of(e) == Obstacle.NoTenant)
         {
-            return false;
-        }
-
-        // A restore needs the default tenant empty, so it stores nothing. Another instance may have delivered records that are gone now.
-        if (tenant == TenantRecord.Default && !view.IsDefined && store.Cached?.Entry is null && await store.IsEmptyAsync(stop).ConfigureAwait(false))
-        {
-            await SendEmptyAsync(now, stop).ConfigureAwait(false);
             return false;
         }
 
@@ -149,6 +148,9 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
         _highestVersion = Math.Max(_highestVersion, view.State?.Version ?? 0);
         var since = mark is { } first ? SubscriptionKeys.DateOf(first.Entry) : default(long?);
         _progress.NoteBehind(since);
+        _progress.NoteTimer(view.State?.FindDueDate());
+        if (_progress.NextExpiry <= store.Client.WallNow)
+            return true;
         // Refusals follow all changes.
         if (mark is not { } refusal || !stored.Keys.Refusals.Contains(refusal.Key.Span))
             return mark is not null || view.NeedsResend || view.State!.ResendVersion is not null;
@@ -188,7 +190,7 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
         }
         catch (RaftKvException e) when (Obstacles.Of(e) == Obstacle.Full)
         {
-            // A tenant's access token gets no lock beyond the quota, and only a turn deletes the marks that fill the tenant.
+            // A tenant's access token gets no lock beyond its allowance, and only a turn deletes the marks that fill it.
             return await TryDeliverAsync(hasLock: false, stop).ConfigureAwait(false);
         }
 
@@ -251,8 +253,8 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
             return true;
         }
 
-        var retry = _progress.RefusedSince is null ? TimeSpan.MaxValue : _progress.Retries.Left;
-        await AwaitChangeAsync(retry < IdleTime ? retry : IdleTime, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        return HasChange || retry < IdleTime;
+        var due = TimeUntilDue ?? IdleTime;
+        await AwaitChangeAsync(due < IdleTime ? due : IdleTime, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return HasChange || due < IdleTime;
     }
 }

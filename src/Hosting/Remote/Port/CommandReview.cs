@@ -156,9 +156,15 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
 
     private void Check(ref byte encodedKind, ReadOnlySpan<byte> body, int index)
     {
-        var checkOperands = CommandTable.FindClientCheck((CommandKind)encodedKind, out var kind);
-        if (!grant.IsAdministrator)
+        var kind = CommandTable.Limit((CommandKind)encodedKind, port.Runtime.FeatureLevel);
+        var checkOperands = CommandTable.FindClientCheck(kind);
+        if (!grant.IsAdministrator && encodedKind != (byte)kind)
+        {
             encodedKind = (byte)kind;
+            // The group may not have that level yet.
+            CommandEnvelope.RequireLevel(operation.Command.WritableSpan, FeatureLevel.Of(kind));
+        }
+
         if (checkOperands is null || (operation.Type == RequestType.Write && FeatureLevel.Of(kind) > port.Runtime.FeatureLevel))
             Refusal = NotForClients;
         else if (!kind.IsReadOnly() && (grant.Role == TokenRole.ReadOnly || operation.Kind != OperationKind.Write))

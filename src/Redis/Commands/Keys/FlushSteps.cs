@@ -5,7 +5,6 @@ using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Locks;
 using RaftKv.Engine.State.Encoding;
-using RaftKv.Hosting;
 
 namespace RaftKv.Redis.Commands;
 

@@ -15,6 +15,10 @@ internal static class ImportCommand
     {
         var file = new Argument<string>("FILE") { Description = "File with JSON lines, or - for standard input" };
         var overwrite = new Option<bool>("--overwrite") { Description = "Replaces keys that exist. By default they stay as they are" };
+        var addIndexes = new Option<bool>("--add-indexes")
+        {
+            Description = "Adds the indexes of the file also to a tenant that has data. By default only a tenant without data gets them",
+        };
         var (tenant, endpoint, json) = (ExportCommand.TenantOption(), NodeClient.EndpointOption(), NodeClient.JsonOption());
         var command = new Command("import", """
             Stores the JSON lines of an export in a tenant. An interrupted import can be repeated.
@@ -23,19 +27,41 @@ internal static class ImportCommand
               raftkv export --tenant orders | raftkv import - --tenant orders-copy
             """)
         {
-            file, tenant, overwrite, endpoint, json,
+            file, tenant, overwrite, addIndexes, endpoint, json,
         };
         command.SetAction(async parsed =>
         {
-            var path = $"/v1/tenants/{UrlNames.Tenant(parsed.GetValue(tenant)!)}/import{(parsed.GetValue(overwrite) ? "?overwrite=true" : "")}";
+            var path = $"/v1/tenants/{UrlNames.Tenant(parsed.GetValue(tenant)!)}/import"
+                + QueryOf(parsed.GetValue(overwrite), parsed.GetValue(addIndexes));
             var at = parsed.GetValue(endpoint)!;
             await using var input = Open(parsed.GetValue(file)!);
-            NodeClient.Print<ImportReport>(at, await SendAsync(input, at, path), parsed.GetValue(json), report => Console.Out.WriteLine(
-                $"imported {Terminal.Count(report.Lines, "line")}; keys: {report}{(report.Kept > 0 ? "; --overwrite replaces keys" : "")}"));
+            NodeClient.Print<ImportReport>(at, await SendAsync(input, at, path), parsed.GetValue(json), report => Show(report, Console.Out));
             return ExitCode.Ok;
         });
         return command;
     }
+
+    public static void Show(ImportReport report, TextWriter output)
+    {
+        output.WriteLine($"imported {Terminal.Count(report.Lines, "line")}; keys: {report}{(report.Kept > 0 ? "; --overwrite replaces keys" : "")}");
+        foreach (var index in report.AddedIndexes)
+            output.WriteLine($"added: {index}");
+        foreach (var index in report.OmittedIndexes)
+            output.WriteLine($"left out: {index}");
+        if (report.HasMoreIndexes)
+            output.WriteLine("further indexes are not listed");
+        if (report.OmittedIndexes.Count > 0)
+            output.WriteLine("the tenant had data; --add-indexes adds the indexes that were left out");
+    }
+
+    /// <summary>Names only the options that are set, because an earlier version refuses a parameter that it does not know.</summary>
+    private static string QueryOf(bool overwrites, bool addsIndexes) => (overwrites, addsIndexes) switch
+    {
+        (true, true) => "?overwrite=true&addIndexes=true",
+        (true, false) => "?overwrite=true",
+        (false, true) => "?addIndexes=true",
+        (false, false) => "",
+    };
 
     private static Stream Open(string file)
     {

@@ -115,6 +115,8 @@ internal static class StatusCommand
             console.MarkupLine($"[yellow]backups:[/] {Markup.Escape(PrintableText.Of(problem))}");
         if (cluster.Balancing is { } balancing)
             Show(balancing, console);
+        foreach (var index in cluster.UndeclaredIndexes ?? [])
+            console.MarkupLine($"[yellow]declared by no running node:[/] {Markup.Escape(index.ToString())}");
         if (cluster.Nodes.Where(n => n.Replacements > 0).Select(DescribeReplacements).ToList() is [_, ..] replaced)
             console.MarkupLine($"replaced by an empty node: {Markup.Escape(PrintableText.Of(string.Join(", ", replaced)))}");
         foreach (var node in cluster.Nodes.Where(n => n.Problem is not null))

@@ -27,6 +27,16 @@ public sealed class IndexApiTests
     }
 
     [Fact]
+    public async Task A_guarded_set_refuses_a_write_with_a_conflict()
+    {
+        await using var node = await HttpNode.StartAsync();
+        await (await node.AddMembersAsync()).GuardAsync();
+        using var answer = await node.SendAsync("DELETE", "/v1/tenants/orders/keys/member%2F1");
+        Assert.Equal(HttpStatusCode.Conflict, answer.StatusCode);
+        Assert.Contains("guarded record set", await answer.Content.ReadAsStringAsync(), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task The_list_of_subscriptions_has_their_backlogs()
     {
         await using var node = await HttpNode.StartAsync();

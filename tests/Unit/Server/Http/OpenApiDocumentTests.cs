@@ -108,6 +108,9 @@ public sealed class OpenApiDocumentTests : IAsyncLifetime
             ("GET", "/v1/tenants/{name}/count", "/v1/tenants/orders/count", null),
             ("POST", "/v1/tenants/{name}/get", "/v1/tenants/orders/get", """{"keys":["a","b"]}"""),
             ("POST", "/v1/tenants/{name}/import", "/v1/tenants/orders/import", """{"key":"z","value":"1"}"""),
+            ("POST", "/v1/tenants/{name}/import", "/v1/tenants/orders/import?addIndexes=false", """
+                {"kind":"index","key":"p/","name":"a","fields":[{"path":["a"],"kind":0,"anyCase":false,"omitted":null}]}
+                """),
             ("DELETE", "/v1/tenants/{name}/range", "/v1/tenants/orders/range?prefix=z", null),
             ("GET", "/v1/tenants/{name}/elements/{key}", "/v1/tenants/default/elements/cart", null),
             ("GET", "/v1/tenants/{name}/prefixes", "/v1/tenants/orders/prefixes?separators=a", null),

@@ -95,6 +95,26 @@ public sealed class RespSplitTests
         }
     }
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public async Task A_guarded_set_refuses_each_command_on_its_keys_but_a_flush(int partitions)
+    {
+        using var tenant = await SplittingTenant.CreateAsync(partitions);
+        var client = await tenant.ConnectAsync();
+        await RunAsync(client, "MSET p/{a} 1 other{a} 2");
+        await tenant.Open().Records("p/", Indexes.PersonJson.Default.Person).GuardAsync();
+        string[] commands =
+        [
+            "SET p/{a} 2", "DEL other{a} p/{a}", "EXPIRE p/{a} 10", "RENAME p/{a} x{a}", "COPY other{a} p/x{a}", "HSET p/h f v", "MSET other 1 p/b 1",
+            "EVAL \"return redis.call('INCR', KEYS[1])\" 1 p/{a}",
+        ];
+        foreach (var command in commands)
+            Assert.Matches("^-ERR .*guarded record set 'p/'", await RunAsync(client, command));
+        Assert.Equal("*2 1 2 :2 +OK :0", await RunAsync(client, "MGET p/{a} other{a} / DBSIZE / FLUSHDB / DBSIZE"));
+        Assert.StartsWith("-ERR", await RunAsync(client, commands[0]), StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task A_flush_goes_on_without_its_lock()
     {

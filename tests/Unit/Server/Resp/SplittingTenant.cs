@@ -4,6 +4,7 @@ using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Store;
+using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Redis.Connections;
 using RaftKv.Redis.Execution;
@@ -92,6 +93,8 @@ internal sealed class SplittingTenant : IOperationExecutor, IDisposable
         Assert.Equal(MoveOutcome.Moved, outcome);
         Assert.Equal("+OK\r\n", catalogue.Do("SET", "tenant/orders", Encoding.Latin1.GetString(record.With(index, halves).Write())));
     }
+
+    public Tenant Open() => _fixture.Tenants.Open("orders");
 
     public Task DropAsync() => _fixture.Tenants.DropAsync("orders");
 

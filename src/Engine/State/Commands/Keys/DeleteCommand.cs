@@ -58,7 +58,7 @@ public readonly ref struct DeleteCommand : ICommand<DeleteCommand>
     {
         var removed = 0L;
         // Checks all keys before the first is removed: a refusal must not leave half of the command.
-        for (var all = context.Guards.Current.IsEmpty ? default : Keys; all.TryReadBytes(out var key);)
+        for (var all = context.Guards.AreInForce ? Keys : default; all.TryReadBytes(out var key);)
         {
             if (!context.Keys.GuardsAllow(key))
                 return;

@@ -32,7 +32,7 @@ public sealed record KeptClaim(byte[] Name, byte[] Owner, ulong Token, uint Time
 
     /// <summary>True if an encoded command acquires, renews or awaits one claim.</summary>
     public static bool IsRequest(ReadOnlySpan<byte> command) => command.Length >= CommandEnvelope.Size && CommandEnvelope.Kind(command)
-        is CommandKind.AcquireLock or CommandKind.AcquireLockBeyondQuota or CommandKind.RenewLock or CommandKind.AwaitLock;
+        is var kind && (Acquires(kind) || kind is CommandKind.RenewLock or CommandKind.AwaitLock);
 
     /// <summary>Returns the claim of such a command; null if the command is malformed.</summary>
     public static KeptClaim? Of(ReadOnlySpan<byte> command)
@@ -43,10 +43,13 @@ public sealed record KeptClaim(byte[] Name, byte[] Owner, ulong Token, uint Time
             CommandKind.RenewLock when RenewLockCommand.TryRead(body, out var renew) =>
                 new(renew.Name.ToArray(), renew.Owner.ToArray(), renew.Token, renew.TimeToLive) { IsRenewal = true },
             CommandKind.AwaitLock when AwaitLockCommand.TryRead(body, out var wait) => new(wait.Name.ToArray(), wait.Owner.ToArray(), 0, 0),
-            CommandKind.AcquireLock or CommandKind.AcquireLockBeyondQuota when AcquireLockCommand.TryRead(body, out var acquire) =>
+            var kind when Acquires(kind) && AcquireLockCommand.TryRead(body, out var acquire) =>
                 new(acquire.Name.ToArray(), acquire.Owner.ToArray(), 0,
                     acquire.ShouldWait ? Math.Min(acquire.TimeToLive, (uint)LockValue.WaitingTimeToLive) : acquire.TimeToLive),
             _ => null,
         };
     }
+
+    private static bool Acquires(CommandKind kind) =>
+        kind is CommandKind.AcquireLock or CommandKind.AcquireLockBeyondQuota or CommandKind.AcquireLockWithinAllowance;
 }

@@ -37,8 +37,8 @@ public static class ActivateCommand
         var reader = new ByteReader(released);
         if (PartitionQuota.TryRead(ref reader, out var carried))
             CommandEnvelope.RequireLevel(into.WritableSpan[envelope..], carried.Level);
-        if (reader.TryReadBytes(out var guards) && PartitionGuards.TryRead(guards, out var guarded) && guarded.FirstValidToken != 0)
-            CommandEnvelope.RequireLevel(into.WritableSpan[envelope..], RevisionClock.Level);
+        if (reader.TryReadBytes(out var guards) && PartitionGuards.TryRead(guards, out var guarded))
+            CommandEnvelope.RequireLevel(into.WritableSpan[envelope..], guarded.Level);
         into.WriteUInt32(from);
         into.WriteUInt64(number);
         into.WriteUInt64(lastRevision);
@@ -70,7 +70,7 @@ public static class ActivateCommand
             || !reader.TryReadBytes(out var history) || !TryReadHistory(history, out var since, out var entries)
             || !PartitionQuota.TryRead(ref reader, out var quota) || quota.Level > context.Level
             || !reader.TryReadBytes(out var guards) || !PartitionGuards.TryRead(guards, out var guarded)
-            || (guarded.FirstValidToken != 0 && context.Level < RevisionClock.Level)
+            || context.Level < guarded.Level
             || !RecordTransfer.IsReadable(reader.Rest, context.Level))
             return false;
         var transfer = context.Partition.Transfer;

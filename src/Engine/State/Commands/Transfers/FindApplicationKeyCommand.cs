@@ -8,7 +8,7 @@ namespace RaftKv.Engine.State.Commands.Transfers;
 
 /// <summary>
 /// Read-only: returns the first key that is not the library's own state. A service writes such state as soon as it runs, and writes it again
-/// when it is gone: locks, leaders of elections, schedules, buckets of rate limiters, entries of the cache, and a copy of the key ring. A
+/// when it is gone: locks, leaders of elections, schedules, buckets of rate limiters, entries of the cache, and some <see cref="LibraryKeys"/>. A
 /// restore may therefore take a default tenant that has nothing else.
 /// Result: Ok and the key (the rest); NotFound. No body.
 /// </summary>
@@ -24,11 +24,6 @@ public static class FindApplicationKeyCommand
 
     internal static CommandDefinition Definition { get; } =
         new(CommandKind.FindApplicationKey, CommandTraits.ReadOnly | CommandTraits.Query, TryApply);
-
-    public static ReadOnlySpan<byte> KeyRingPrefix => "data-protection:"u8;
-
-    /// <summary>True for the tenant's copy of a key or a revocation of Data Protection.</summary>
-    public static bool IsOfKeyRing(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) => key.StartsWith(KeyRingPrefix) && value.StartsWith("<"u8);
 
     public static void Encode(PooledBuffer into) => into.WriteEnvelope(CommandKind.FindApplicationKey);
 
@@ -62,7 +57,8 @@ public static class FindApplicationKeyCommand
             // A plan has three lines: time, expression and zone.
             || (key.StartsWith("{schedule:"u8) && key.EndsWith("}:planned"u8) && value.IndexOf((byte)'T') == "yyyy-MM-dd".Length
                 && value.Count((byte)'\n') >= 2)
-            || IsOfKeyRing(key, value)
+            || (context.Level >= LibraryKeys.Level
+                ? !LibraryKeys.RuleOf(key, value).IsData : key.StartsWith("data-protection:"u8) && value.StartsWith("<"u8))
             || (header.IsExpiring && TokenBucket.TryRead(value, out _))
             // The removal of an entry leaves an empty key for a while.
             || (key.StartsWith("cache:"u8) && (value.IsEmpty ? header.IsExpiring : IsCacheEntry(new ByteReader(value)))),
