@@ -15,8 +15,11 @@ internal static class Pacing
     public static bool OneIn(this Random random, int cases) => random.Next(cases) == 0;
 
     /// <summary>Waits for a drawn number of milliseconds.</summary>
-    public static Task SleepAsync(int from, int to) =>
-        ClientClock.Default.DelayAsync(TimeSpan.FromMilliseconds(Ambient.Random.Next(from, to)), CancellationToken.None);
+    public static Task SleepAsync(int from, int to) => Ambient.Random.SleepAsync(from, to);
+
+    /// <summary>Waits for a number of milliseconds from another generator than the product's.</summary>
+    public static Task SleepAsync(this Random random, int from, int to) =>
+        ClientClock.Default.DelayAsync(TimeSpan.FromMilliseconds(random.Next(from, to)), CancellationToken.None);
 
     /// <summary>Returns the outage that a request has met; null if the request has succeeded.</summary>
     public static async Task<RaftKvException?> TryAsync(Func<Task> request)

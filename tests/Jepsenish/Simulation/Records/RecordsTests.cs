@@ -12,6 +12,7 @@ public sealed class RecordsTests
     public async Task Each_answer_in_the_life_of_a_service_equals_the_model()
     {
         HashSet<LifeEvent> met = [];
+        HashSet<Situation> reached = [];
         foreach (var seed in Seeds)
         {
             var run = new RecordsRun(seed);
@@ -19,9 +20,11 @@ public sealed class RecordsTests
             Assert.True(failure is null, $"repeat with: records --from {seed} --log\n{failure?.Message}");
             Assert.InRange(run.Calls.Failed, 0, run.Calls.Succeeded / 2);
             met.UnionWith(run.Events);
+            reached.UnionWith(run.Situations);
         }
 
         Assert.Empty(Enum.GetValues<LifeEvent>().Except(met));
+        Assert.Empty(Enum.GetValues<Situation>().Except(reached));
     }
 
     [Fact]

@@ -16,11 +16,20 @@ internal sealed class Service(Site site, TicketModel model, Troubles troubles, R
     public const string TenantName = "desk";
 
     private readonly List<Instance> _instances = [];
-    private readonly List<RaftKvClient> _clients = [];
+    private readonly List<RaftKvClient> _clients = [], _tokenClients = [];
     private readonly SemaphoreSlim _outage = new(1);
 
     /// <summary>True if the instances declare their indexes. Otherwise they add them by calls.</summary>
     public bool Declares { get; init; }
+
+    /// <summary>True if the set has a guard from the founding on. A service that declares its indexes also declares the guard.</summary>
+    public bool Guards { get; init; }
+
+    /// <summary>Gets each new instance, before its node is ready.</summary>
+    public Action<Instance>? OnStart { get; set; }
+
+    /// <summary>The nodes, and then the client.</summary>
+    public IReadOnlyList<Instance> Instances => _instances;
 
     public Release Newest => _instances.MaxBy(instance => instance.Release.Number)!.Release;
 
@@ -38,6 +47,8 @@ internal sealed class Service(Site site, TicketModel model, Troubles troubles, R
         site.IsOpen = true;
         _instances.AddRange([.. site.Nodes.Select(node => InstanceOf(node, first)), Connect(first)]);
         await site.AnyNode.Tenants.CreateAsync(TenantName, new() { Partitions = partitions });
+        if (Guards && !Declares)
+            await _instances[0].Tickets.GuardAsync();
     }
 
     /// <summary>Gives the next release to half of the instances, or completes such a deployment.</summary>
@@ -61,19 +72,39 @@ internal sealed class Service(Site site, TicketModel model, Troubles troubles, R
 
     public Task KillAsync() => RestartAsync(_instances.IndexOf(PickNode()), null);
 
+    public void RestartClient() => _instances[^1] = Connect(Newest);
+
+    /// <summary>Returns a further client, which is no instance. It ends with the service.</summary>
+    public RaftKvClient ConnectWithToken(string tenant, string token)
+    {
+        _tokenClients.Add(CreateClient(new RaftKvClientOptions { Name = tenant, Addresses = "memory", Tenant = tenant, Token = token }));
+        return _tokenClients[^1];
+    }
+
     public void Dispose()
     {
+        _tokenClients.ForEach(client => client.Dispose());
         _clients.ForEach(client => client.Dispose());
         _outage.Dispose();
     }
 
-    private Instance InstanceOf(SimulatedNode node, Release release) => new(node.Name, release, Open(node.Node.Tenants, release), node.Node);
+    private Instance InstanceOf(SimulatedNode node, Release release) => Start(node.Name, release, node.Node.Tenants, node.Node);
 
-    private Tenant Open(TenantDirectory tenants, Release release)
+    private Instance Start(string name, Release release, TenantDirectory tenants, RaftKvNode? node)
     {
         if (Declares)
-            tenants.DeclareRecords(Release.Prefix, release.Json, release.Declare);
-        return tenants.Open(TenantName);
+        {
+            tenants.DeclareRecords(Release.Prefix, release.Json, set =>
+            {
+                release.Declare(set.ForTenants(tenant => tenant is not (Accounts.TenantName or Branch.TenantName)));
+                if (Guards)
+                    set.Guard();
+            });
+        }
+
+        var instance = new Instance(name, release, tenants, tenants.Open(TenantName), node);
+        OnStart?.Invoke(instance);
+        return instance;
     }
 
     /// <summary>Stops a node for another release, or kills it if there is none. Calls of its instance fail meanwhile.</summary>
@@ -98,7 +129,9 @@ internal sealed class Service(Site site, TicketModel model, Troubles troubles, R
     private Instance Connect(Release release)
     {
         var options = new RaftKvClientOptions { Name = $"c{_clients.Count + 1}", Addresses = "memory", Token = TestDialler.AdministratorToken };
-        _clients.Add(new RaftKvClient(options.CheckAndCopy(), null, site, MonotonicClock.Current, new()));
-        return new(options.Name, release, Open(_clients[^1].Tenants, release), null);
+        _clients.Add(CreateClient(options));
+        return Start(options.Name, release, _clients[^1].Tenants, null);
     }
+
+    private RaftKvClient CreateClient(RaftKvClientOptions options) => new(options.CheckAndCopy(), null, site, MonotonicClock.Current, new());
 }

@@ -13,6 +13,9 @@ internal enum Trouble
     Outage,
     Throttled,
     Full,
+
+    /// <summary>The tenant of the users has a quota of bytes.</summary>
+    FullAccounts,
     MissingIndexes,
 
     /// <summary>A procedure writes or moves many records.</summary>
@@ -38,7 +41,7 @@ internal sealed class Troubles(Scheduler scheduler)
         await work();
         _present.Remove(trouble);
         // Clients reconnect with a delay, and a quota changes within about a second.
-        _endedAt[trouble] = scheduler.Now + (trouble is Trouble.Outage or Trouble.Throttled or Trouble.Full ? 2 * Second : 0);
+        _endedAt[trouble] = scheduler.Now + (trouble is Trouble.Outage or Trouble.Throttled or Trouble.Full or Trouble.FullAccounts ? 2 * Second : 0);
     }
 
     public bool HasLasted(long since, params Trouble[] anyOf) =>
