@@ -23,7 +23,7 @@ part_engines() {
 
 part_records() { bench records "$out/engine/engine"; }
 part_busy() { bench busy-key; }
-part_subscription() { bench subscription --nodes 3; }
+part_subscription() { bench subscription --nodes 3; bench subscription --nodes 3 --guard; }
 part_peers() { bench peers --server "$server" --rounds 3 --seconds 1.5; }
 part_collections() { bench peers --server "$server" --collections --only raftkv,redis; }
 part_delay() { bench delay --server "$server" --delays 2/5,30/5,150/20; }

@@ -8,8 +8,8 @@ using RaftKv.Hosting.Indexes;
 namespace RaftKv.Bench.Watch;
 
 /// <summary>
-/// Command <c>subscription</c>: measures what a subscription costs the writers of a record set. Two sets of one tenant take turns, and one of
-/// them has the subscription. Embedded nodes run in this process, each with a subscriber whose receiver only counts.
+/// Command <c>subscription</c>: measures what a subscription or a guard costs the writers of a record set. Two sets of one tenant take turns,
+/// and one of them has it. Embedded nodes run in this process, each with a subscriber whose receiver only counts.
 /// </summary>
 public static partial class SubscriptionCommand
 {
@@ -25,9 +25,10 @@ public static partial class SubscriptionCommand
         var rounds = new Option<int>("--rounds") { Description = "measurements of each set", DefaultValueFactory = _ => 5 };
         var seconds = new Option<double>("--seconds") { Description = "duration of a measurement", DefaultValueFactory = _ => 2 };
         var plain = new Option<bool>("--no-indexes") { Description = "leave out the two indexes of each set" };
+        var guard = new Option<bool>("--guard") { Description = "measure a guard instead of a subscription" };
         var command = new Command("subscription", "measure what a subscription costs the writers of records")
         {
-            nodes, writers, records, partitions, rounds, seconds, plain,
+            nodes, writers, records, partitions, rounds, seconds, plain, guard,
         };
         command.SetAction(async (parsed, cancellation) =>
         {
@@ -57,7 +58,7 @@ public static partial class SubscriptionCommand
                     EndPoints = [], Clients = parsed.GetValue(writers), Keys = parsed.GetValue(records), WarmUp = TimeSpan.Zero,
                     Duration = TimeSpan.FromSeconds(parsed.GetValue(seconds)),
                 };
-                await MeasureAsync(cluster, tenant, load, parsed.GetValue(rounds), hasIndexes: !parsed.GetValue(plain), cancellation);
+                await MeasureAsync(cluster, tenant, load, parsed.GetValue(rounds), !parsed.GetValue(plain), parsed.GetValue(guard), cancellation);
                 return 0;
             }
             finally
@@ -70,7 +71,7 @@ public static partial class SubscriptionCommand
     }
 
     private static async Task MeasureAsync(
-        List<RaftKvNode> cluster, Tenant tenant, LoadOptions load, int rounds, bool hasIndexes, CancellationToken cancellation)
+        List<RaftKvNode> cluster, Tenant tenant, LoadOptions load, int rounds, bool hasIndexes, bool isGuarded, CancellationToken cancellation)
     {
         var (plain, subscribed) = (tenant.Records("a/", TicketJson.Default.Ticket), tenant.Records("b/", TicketJson.Default.Ticket));
         foreach (var set in hasIndexes ? new[] { plain, subscribed } : [])
@@ -81,10 +82,10 @@ public static partial class SubscriptionCommand
 
         var (delivered, text) = (0L, new string('x', 150));
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        var subscribers = Task.WhenAll(cluster.Select(node => node.Tenants.SubscribeAsync(
+        var subscribers = isGuarded ? subscribed.GuardAsync(cancellation) : Task.WhenAll(cluster.Select(node => node.Tenants.SubscribeAsync(
             "bench", "b/", TicketJson.Default.Ticket, (batch, _) => Task.FromResult(Interlocked.Add(ref delivered, batch.Records.Count)),
             cancellationToken: stop.Token)));
-        await AwaitDeliveryAsync();
+        await (isGuarded ? subscribers : AwaitDeliveryAsync());
         List<double> without = [], with = [];
         for (var round = -WarmUpRounds; round < rounds; round++)
         {
@@ -103,7 +104,8 @@ public static partial class SubscriptionCommand
         await subscribers;
         Console.WriteLine($"| writes a second, {load.Clients} writers | median | lowest | highest |");
         Console.WriteLine("|---|--:|--:|--:|");
-        foreach (var (name, rates) in new[] { ("without a subscription", without), ("with one, until its backlog is empty", with) })
+        string[] names = isGuarded ? ["without a guard", "with one"] : ["without a subscription", "with one, until its backlog is empty"];
+        foreach (var (name, rates) in names.Zip([without, with]))
             Console.WriteLine($"| {name} | {Median.Of(rates):N0} | {rates.Min():N0} | {rates.Max():N0} |");
         var cost = 1 - Median.Of(with.Zip(without, (a, b) => a / b));
         Console.WriteLine($"\ncost: {cost:P0}; {delivered:N0} records were delivered");
@@ -116,7 +118,7 @@ public static partial class SubscriptionCommand
 
         async Task AwaitDeliveryAsync()
         {
-            while (await subscribed.ListSubscriptionsAsync(cancellation) is not [{ Backlog: 0, IsResending: false }])
+            while (!isGuarded && await subscribed.ListSubscriptionsAsync(cancellation) is not [{ Backlog: 0, IsResending: false }])
                 await Task.Delay(10, cancellation);
         }
     }
