@@ -10,6 +10,9 @@ internal static class NodeCommand
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
 
+    /// <summary>Requests in a row that may time out while the command waits. Moving replicas can keep a node that busy.</summary>
+    private const int MaxTimeouts = 5;
+
     /// <summary>Time for which a drain can stand still before the command fails with the reason.</summary>
     private static readonly TimeSpan ObstacleTime = TimeSpan.FromSeconds(10);
 
@@ -85,7 +88,7 @@ internal static class NodeCommand
     private static async Task RemoveDrainedAsync(string endpoint, string path, CancellationToken cancellation)
     {
         using var progress = new Progress();
-        for (var isRepeated = false; ; isRepeated = true)
+        for (var (isRepeated, timeouts) = (false, 0); ; isRepeated = true)
         {
             try
             {
@@ -98,10 +101,32 @@ internal static class NodeCommand
             }
             catch (CommandLineException e) when (e.Code == "not-finished")
             {
+                timeouts = 0;
                 progress.Report("the node serves its clients for its drain time");
+            }
+            catch (CommandLineException e) when (IsTimeout(e) && ++timeouts < MaxTimeouts)
+            {
+                progress.Report(e.Message);
             }
         }
     }
+
+    private static async Task<string> ReadNodesAsync(string endpoint, Progress progress, CancellationToken cancellation)
+    {
+        for (var attempt = 1; ; attempt++)
+        {
+            try
+            {
+                return await NodeClient.SendAsync(endpoint, HttpMethod.Get, "/v1/nodes", null, cancellation);
+            }
+            catch (CommandLineException e) when (IsTimeout(e) && attempt < MaxTimeouts)
+            {
+                progress.Report(e.Message);
+            }
+        }
+    }
+
+    private static bool IsTimeout(CommandLineException failure) => failure is { IsTransient: true, InnerException: OperationCanceledException };
 
     private static Command CreateGiveUp()
     {
@@ -132,7 +157,7 @@ internal static class NodeCommand
         var (most, blocked) = (0, Stopwatch.StartNew());
         while (true)
         {
-            var answer = await NodeClient.SendAsync(endpoint, HttpMethod.Get, "/v1/nodes", null, cancellation);
+            var answer = await ReadNodesAsync(endpoint, progress, cancellation);
             if (NodeClient.Read<List<MemberDescription>>(endpoint, answer).Find(m => m.Name == name) is not { Votes: > 0 and var votes } node)
                 return answer;
             if (!node.Draining)
