@@ -137,7 +137,9 @@ public class ReleasedDataTests
         var (node, path) = (bench.Cluster.Nodes[0], Path.Combine(bench.Cluster.Directory, "export.jsonl"));
         await File.WriteAllTextAsync(path, await ReadExportAsync(release));
         await ClusterLevel.SettleAsync(bench.Cluster);
-        await NodeCommand.RunAsync(RealCluster.BuiltServer(), node, "import", path);
+
+        // The wait has written a key, so the tenant has data.
+        await NodeCommand.RunAsync(RealCluster.BuiltServer(), node, "import", path, "--add-indexes");
         Assert.Equal([], await DifferencesAsync(bench.Cluster, Path.Combine(ReleaseCommand.Folder, release, DataRecorder.ExportAnswers)));
         await StopAsync(node);
         await ServiceContent.CheckImportAsync(bench.Cluster, release);
