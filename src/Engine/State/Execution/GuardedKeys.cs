@@ -28,7 +28,7 @@ internal sealed class GuardedKeys(IGroupState state, RecordWriter records)
     private uint? _cleared;
 
     // The reason for the last refusal: the lock, and the token that was shown for it, if any.
-    private Shown _missing = new([], 0, false);
+    private Shown _missing = Shown.None;
 
     // The prefix of the set that has caused the last refusal instead.
     private byte[]? _bypassed;
@@ -42,12 +42,12 @@ internal sealed class GuardedKeys(IGroupState state, RecordWriter records)
     /// <summary>Guards of the partition whose keys the command sees.</summary>
     public PartitionGuards Current { get; private set; } = PartitionGuards.None;
 
-    /// <summary>Forgets the tokens of the previous entry.</summary>
+    /// <summary>Forgets the tokens and the refusal of the previous entry, which a replica that has restarted does not know.</summary>
     public void Begin()
     {
         _shown.Clear();
         _shownLocks.Clear();
-        _cleared = null;
+        (_cleared, _missing, _bypassed) = (null, Shown.None, null);
     }
 
     public void SelectPartition(uint partition) => (_partition, Current) = (partition, Of(partition));
@@ -108,8 +108,13 @@ internal sealed class GuardedKeys(IGroupState state, RecordWriter records)
     /// <summary>True if the entry may change the key.</summary>
     public bool Allows(ReadOnlySpan<byte> key)
     {
-        if (!PassesSets && (_bypassed = Current.FindSet(key)) is not null)
+        // A custom command goes on after a refusal, so an allowed key must leave its reason.
+        if (!PassesSets && Current.FindSet(key) is { } set)
+        {
+            _bypassed = set;
             return false;
+        }
+
         for (var i = Current.IsEmpty ? -1 : Current.FindInnermost(key); i >= 0; i = Current.FindOuter(i))
         {
             if (!IsShown(Current.All[i]))
@@ -200,5 +205,8 @@ internal sealed class GuardedKeys(IGroupState state, RecordWriter records)
     private byte[] KeyOf(ReadOnlySpan<byte> name) => [.. BitConverter.GetBytes(_partition), .. name];
 
     /// <summary>A lock whose token the entry has shown, and whether its lease is still held.</summary>
-    private readonly record struct Shown(byte[] Lock, ulong Token, bool IsHeld);
+    private readonly record struct Shown(byte[] Lock, ulong Token, bool IsHeld)
+    {
+        public static Shown None => new([], 0, false);
+    }
 }
