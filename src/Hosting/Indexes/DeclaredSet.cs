@@ -88,7 +88,7 @@ internal sealed record DeclaredSet(
         Exception? first = null;
         // A build would miss the writes that bypass the set.
         if (IsGuarded)
-            await TryAsync(store.GuardAsync(Stopping)).ConfigureAwait(false);
+            await TryAsync(store.GuardAsync(awaitsUpgrade: false, Stopping)).ConfigureAwait(false);
         // Writes wait for the unique indexes.
         foreach (var wanted in Indexes.Where(index => !IsDone(known.Stored, index.Definition)).OrderBy(index => !index.Definition.Unique))
         {

@@ -154,7 +154,7 @@ public sealed partial class RecordSet<T>
     /// also refuses the record sets of RaftKv 0.6 and earlier. After a failure, repeat the call.
     /// </remarks>
     public Task GuardAsync(CancellationToken cancellationToken = default) =>
-        PartialEffect.MarkFailureAsync(_store.Pin().GuardAsync(cancellationToken));
+        PartialEffect.MarkFailureAsync(_store.Pin().GuardAsync(awaitsUpgrade: true, cancellationToken));
 
     /// <summary>Ends a guard. An instance that declares it sets it again.</summary>
     /// <returns>True if the set was guarded.</returns>

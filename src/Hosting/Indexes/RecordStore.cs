@@ -47,9 +47,14 @@ internal sealed class RecordStore(TenantClient client, string prefix, bool share
     /// <summary>Waits for a feature level that is on its way, and otherwise throws an exception that names the feature.</summary>
     public async Task RequireLevelAsync(int level, string feature, CancellationToken cancellationToken)
     {
-        var gate = client.Level;
-        if (gate is not null)
+        if (client.Level is { } gate)
             await gate.WaitAsync(() => gate.Current >= level || gate.IsBlocked(level), client.Timeout, cancellationToken).ConfigureAwait(false);
+        RequireLevel(level, feature);
+    }
+
+    public void RequireLevel(int level, string feature)
+    {
+        var gate = client.Level;
         if (!(gate?.Current >= level || client.Executor.MayHaveLevel(level)))
             throw new UnavailableException(UnavailableCause.Maintenance, $"{feature} needs feature level {level}, which the "
                 + $"cluster does not have: {gate?.DescribeObstacle(level) ?? "upgrade all nodes"}. Nothing was changed.");

@@ -117,6 +117,35 @@ public class GuardedSetTests
     }
 
     [Fact]
+    public async Task A_custom_command_that_goes_on_after_its_refusal_gets_that_refusal_and_no_earlier_one()
+    {
+        await using var cluster = await TestCluster.StartAsync(1, o => o.Commands.Add("both", static context =>
+        {
+            context.Key(0).Put("{}");
+            context.Key(1).Put("free");
+        }));
+        var tenant = cluster.Tenant;
+        await tenant.Records("p/", PersonJson.Default.Person).GuardAsync();
+        await tenant.GuardAsync("locked/", "owner");
+        await Assert.ThrowsAsync<RaftKv.Hosting.Locks.StaleFencingTokenException>(async () => await tenant.PutAsync("locked/a", "1"));
+        var refusal = await Assert.ThrowsAsync<WrongValueException>(async () => await tenant.ExecuteAsync("both", ["p/a", "free"]));
+        Assert.Contains("guarded record set 'p/'", refusal.Message, StringComparison.Ordinal);
+        Assert.Null(await tenant.GetAsync("free"));
+    }
+
+    [Fact]
+    public async Task A_prefix_with_a_collection_is_guarded_only_after_its_deletion()
+    {
+        await using var t = await IndexedTenant.StartAsync(partitions: 2, records: 3, hasIndexes: false);
+        await t.Tenant.Hash("p/hash").PutAsync("field", "1");
+        var refusal = await Assert.ThrowsAsync<WrongValueException>(() => t.People.GuardAsync());
+        Assert.Contains("has the kind Hash", refusal.Message, StringComparison.Ordinal);
+        await t.Tenant.DeleteAsync("p/hash");
+        await t.People.GuardAsync();
+        await AssertGuardedAsync(t.Tenant);
+    }
+
+    [Fact]
     public async Task A_lock_guards_the_same_prefix_beside_the_set()
     {
         await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
