@@ -95,7 +95,7 @@ public static class RaftKvIdentityBuilderExtensions
         if (builder.RoleType is { } roleType && roleType != typeof(TRole))
             throw new ArgumentException($"Identity has roles of the type {roleType.Name}, not {typeof(TRole).Name}.", nameof(roles));
 
-        var (email, tenants) = (new EmailOption(), default(Func<string, bool>));
+        var (email, failures, tenants) = (new EmailOption(), new UnstoredFailures(), default(Func<string, bool>));
         builder.Services
             .AddRaftKvRecords("identity/user/", users, set =>
             {
@@ -108,7 +108,7 @@ public static class RaftKvIdentityBuilderExtensions
             .AddScoped<IUserStore<TUser>>(services =>
             {
                 var (tenant, customer) = open(services);
-                return new UserStore<TUser, TRole>(tenant, ErrorsOf(services), email.OptionsOf(services)) { Customer = customer };
+                return new UserStore<TUser, TRole>(tenant, ErrorsOf(services), email.OptionsOf(services), failures) { Customer = customer };
             })
             .AddScoped<IRoleStore<TRole>>(services => new RoleStore<TRole>(open(services).Tenant, ErrorsOf(services)));
         return builder;

@@ -7,6 +7,7 @@ using Microsoft.AspNetCore.Identity;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Identity;
@@ -25,8 +26,9 @@ internal sealed class TenantTickets(IHttpContextAccessor requests, IOptions<Iden
     /// <summary>Precedes the tenant in a security stamp. No name of a tenant has it.</summary>
     private const char Separator = '@';
 
-    /// <summary>Returns the security stamp that Identity sees. Its tokens depend on that stamp, so a copy of the user refuses them.</summary>
-    public static string BindStamp(string stamp, string tenant) => $"{stamp}{Separator}{tenant}";
+    /// <summary>Returns the end of the security stamps that Identity sees. Its tokens depend on them, so a copy of a user refuses them.</summary>
+    public static async ValueTask<string> FindOriginAsync(Tenant pinned, CancellationToken cancellationToken) =>
+        $"{Separator}{await pinned.Client.FindPinnedIdAsync(cancellationToken)}{Separator}{pinned.Client.Name}";
 
     /// <summary>Returns the tenants from whose stores the identities of a principal were made.</summary>
     public static IEnumerable<string> FindOrigins(ClaimsPrincipal user, IdentityOptions options) =>

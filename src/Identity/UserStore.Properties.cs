@@ -51,12 +51,14 @@ internal sealed partial class UserStore<TUser, TRole>
 
     public Task SetLockoutEnabledAsync(TUser user, bool value, CancellationToken _) => Task.FromResult(user.LockoutEnabled = value);
 
-    public Task<DateTimeOffset?> GetLockoutEndDateAsync(TUser user, CancellationToken _) => Task.FromResult(user.LockoutEnd);
+    public Task<DateTimeOffset?> GetLockoutEndDateAsync(TUser user, CancellationToken _) =>
+        Task.FromResult(new[] { user.LockoutEnd, failures.FindLockoutEnd(Customer, user.Id, options.Lockout) }.Max());
 
     public Task SetLockoutEndDateAsync(TUser user, DateTimeOffset? value, CancellationToken _) => Task.FromResult(user.LockoutEnd = value);
 
-    public Task<string?> GetSecurityStampAsync(TUser user, CancellationToken _) =>
-        Task.FromResult(Customer is not null && user.SecurityStamp is { } stamp ? TenantTickets.BindStamp(stamp, Customer) : user.SecurityStamp);
+    public async Task<string?> GetSecurityStampAsync(TUser user, CancellationToken cancellationToken) =>
+        Customer is not null && user.SecurityStamp is { } stamp
+            ? stamp + await TenantTickets.FindOriginAsync(Tenant, cancellationToken) : user.SecurityStamp;
 
     public Task SetSecurityStampAsync(TUser user, string value, CancellationToken _) => Task.FromResult(user.SecurityStamp = value);
 
@@ -68,7 +70,11 @@ internal sealed partial class UserStore<TUser, TRole>
 
     public Task<int> GetAccessFailedCountAsync(TUser user, CancellationToken _) => Task.FromResult(user.AccessFailedCount);
 
-    public Task<int> IncrementAccessFailedCountAsync(TUser user, CancellationToken _) => Task.FromResult(++user.AccessFailedCount);
+    public Task<int> IncrementAccessFailedCountAsync(TUser user, CancellationToken _)
+    {
+        failures.Add(Customer, user.Id, options.Lockout);
+        return Task.FromResult(++user.AccessFailedCount);
+    }
 
     public Task ResetAccessFailedCountAsync(TUser user, CancellationToken _) => Task.FromResult(user.AccessFailedCount = 0);
 

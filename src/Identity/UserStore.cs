@@ -11,7 +11,7 @@ namespace RaftKv.Identity;
 /// Invariant: no write gives a user the name, login or passkey of another, nor the address if that must be unique (<c>IdentityRaceTests</c>).
 /// Invariant: a value that several users have leads to none of them, and keeps none from an update (<c>IdentityDuplicateTests</c>).
 /// </remarks>
-internal sealed partial class UserStore<TUser, TRole>(Tenant tenant, IdentityErrorDescriber errors, IdentityOptions options)
+internal sealed partial class UserStore<TUser, TRole>(Tenant tenant, IdentityErrorDescriber errors, IdentityOptions options, UnstoredFailures failures)
     : IdentityRecords<TUser>(tenant, errors), IUserEmailStore<TUser>, IUserLoginStore<TUser>, IUserClaimStore<TUser>, IUserRoleStore<TUser>,
         IUserPasskeyStore<TUser>
     where TUser : RaftKvUser
@@ -32,6 +32,14 @@ internal sealed partial class UserStore<TUser, TRole>(Tenant tenant, IdentityErr
         .Index(IndexNames.Claim, user => user.Claims.Select(claim => claim.Value))
         .Index(IndexNames.Membership, user => user.Memberships)
         .IndexWithRule(IndexNames.Passkey, () => true, user => user.Passkeys.Select(passkey => passkey.Id));
+
+    public override async Task<IdentityResult> UpdateAsync(TUser item, CancellationToken cancellationToken)
+    {
+        var result = await base.UpdateAsync(item, cancellationToken);
+        if (result.Succeeded)
+            failures.Remove(Customer, item.Id);
+        return result;
+    }
 
     /// <exception cref="InvalidOperationException">Several users have the address, and the options allow that.</exception>
     public Task<TUser?> FindByEmailAsync(string normalizedEmail, CancellationToken cancellationToken) =>

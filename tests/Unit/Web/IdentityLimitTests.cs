@@ -1,4 +1,6 @@
 using Microsoft.AspNetCore.Identity;
+using Microsoft.AspNetCore.Routing;
+using Microsoft.Extensions.DependencyInjection;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Identity;
@@ -14,6 +16,13 @@ namespace RaftKv.Tests.Unit.Web;
 [Trait(Timing.Name, Timing.Simulated)]
 public sealed class IdentityLimitTests
 {
+    private const string Password = "Pass-w0rd";
+
+    private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
+
+    /// <summary>The framework compares the end of a lockout with the machine's date, which is not the simulated one.</summary>
+    private static readonly TimeSpan Lockout = TimeSpan.FromDays(365_000);
+
     [Theory]
     [InlineData(1)]
     [InlineData(4)]
@@ -37,7 +46,7 @@ public sealed class IdentityLimitTests
         await Succeeds(users.SetLockoutEnabledAsync(ada, true));
         for (var guess = 0; guess < 5; guess++)
             await Succeeds(users.AccessFailedAsync(ada));
-        await Succeeds(users.AddPasswordAsync(ada, "Pass-w0rd"));
+        await Succeeds(users.AddPasswordAsync(ada, Password));
         await Succeeds(users.ResetAuthenticatorKeyAsync(ada));
         await Succeeds(users.SetTwoFactorEnabledAsync(ada, true));
         Assert.NotNull(await users.GenerateNewTwoFactorRecoveryCodesAsync(ada, 10));
@@ -48,6 +57,75 @@ public sealed class IdentityLimitTests
         // The object still has the claim.
         await Assert.ThrowsAsync<QuotaExceededException>(() => users.UpdateSecurityStampAsync(ada));
         await Assert.ThrowsAsync<QuotaExceededException>(() => users.CreateAsync(Named("bob")));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task An_instance_locks_an_account_whose_failed_logins_cannot_be_stored(bool isQuota)
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        var tenants = cluster.Nodes[0].Node.Tenants;
+        var tenant = await tenants.CreateAsync("accounts");
+        var token = await tenants.CreateTokenAsync("accounts");
+        var client = cluster.CreateClient(o => (o.Tenant, o.Token) = ("accounts", token));
+        await using var service = await MemoryService.StartAsync(client, services =>
+        {
+            AddIdentity(services.AddKeyedSingleton("accounts", client.Tenant), requiresUniqueEmail: true).AddRaftKvStores(Json, "accounts");
+            services.Configure<IdentityOptions>(o => (o.Lockout.MaxFailedAccessAttempts, o.Lockout.DefaultLockoutTimeSpan) = (3, Lockout));
+        }, app => app.MapIdentityApi<TestUser>());
+        var users = service.Get<UserManager<TestUser>>();
+        foreach (var name in new[] { "ada", "bob" })
+            await Succeeds(users.CreateAsync(Named(name, $"{name}@example.com"), Password));
+        var stored = (await tenant.GetAsync("identity/user/ada"))!.Value.Text;
+        // The tenant is beyond the allowance of a token, or the framework's validator refuses each update of the user.
+        if (isQuota)
+            await tenants.AlterAsync("accounts", settings => settings with { MaxBytes = 100 });
+        else
+            await tenant.PutAsync("identity/user/ada", stored.Replace("ada@example", "bob@example", StringComparison.Ordinal));
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(2), default);
+
+        // Without room, the first two failures are stored.
+        for (var guess = 0; guess < (isQuota ? 5 : 3); guess++)
+        {
+            Assert.False(await IsLockedAsync("ada"));
+            Assert.NotEqual(200, await LogInAsync("ada", "wrong"));
+        }
+
+        Assert.Null((await users.FindByIdAsync("ada"))!.LockoutEnd);
+        Assert.True(await IsLockedAsync("ada"));
+        Assert.Equal(401, await LogInAsync("ada", Password));
+        Assert.Equal(200, await LogInAsync("bob", Password));
+
+        await tenants.AlterAsync("accounts", settings => settings with { MaxBytes = 0 });
+        await tenant.PutAsync("identity/user/ada", stored);
+        await Succeeds(users.SetLockoutEndDateAsync((await users.FindByIdAsync("ada"))!, null));
+        Assert.Equal(200, await LogInAsync("ada", Password));
+
+        async Task<int> LogInAsync(string email, string password) => (await service.SendAsync("/login", new { email, password })).Status;
+
+        async Task<bool> IsLockedAsync(string id) => await users.IsLockedOutAsync((await users.FindByIdAsync(id))!);
+    }
+
+    [Fact]
+    public async Task Unstored_failures_end_with_the_time_of_a_lockout_and_only_then()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        var (failures, brief) = (new UnstoredFailures(), new LockoutOptions { MaxFailedAccessAttempts = 2, DefaultLockoutTimeSpan = Second });
+        var endless = new LockoutOptions { MaxFailedAccessAttempts = 1, DefaultLockoutTimeSpan = TimeSpan.MaxValue };
+        failures.Add("acme", "ada", endless);
+        failures.Add("acme", "bob", brief);
+        failures.Add("acme", "eve", brief);
+        await Wait.SimulatedAsync(2 * Second, default);
+        failures.Add("acme", "bob", brief);
+        Assert.Null(failures.FindLockoutEnd("acme", "bob", brief));
+
+        Assert.NotNull(failures.FindLockoutEnd("acme", "eve", endless));
+        for (var i = 0; i < 2_000; i++)
+            failures.Add("other", $"{i}", brief);
+        Assert.Null(failures.FindLockoutEnd("acme", "eve", endless));
+        Assert.Equal(DateTimeOffset.MaxValue, failures.FindLockoutEnd("acme", "ada", endless));
+        Assert.Null(failures.FindLockoutEnd("other", "ada", endless));
     }
 
     [Fact]

@@ -190,6 +190,30 @@ public sealed class IdentityTenantTests
         Assert.Equal($".AspNetCore.{IdentityConstants.ApplicationScheme}=", CookiesOf(answer).Item2);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_login_outlasts_a_rollback_but_is_not_valid_at_a_later_tenant_with_its_name(bool isCookie)
+    {
+        await using var site = await Site.StartAsync();
+        var (node, login) = (site.Cluster.Nodes[0].Node, await (isCookie ? site.CookieAsync("acme") : site.BearerAsync("acme")));
+        using var backup = new MemoryStream();
+        await node.BackupAsync(backup, new() { Tenants = ["acme"] });
+        backup.Position = 0;
+        await node.RestoreAsync(backup, new() { Tenants = ["acme"], Replace = true });
+        Assert.Equal(200, (await site.SendAsync("/acme/private", null, login)).Status);
+
+        await node.Tenants.DropAsync("acme");
+        Assert.NotEqual(200, (await site.SendAsync("/acme/private", null, login)).Status);
+        await node.Tenants.CreateAsync("acme");
+        var answer = await site.SendAsync("/acme/private", null, login);
+        Assert.Equal(403, answer.Status);
+        Assert.Equal(isCookie, answer.Headers.SetCookie.Count > 0);
+
+        await Succeeds(site.UsersOf("acme").CreateAsync(Named("ada"), Password));
+        Assert.Equal(200, (await site.SendAsync("/acme/private", null, await site.BearerAsync("acme"))).Status);
+    }
+
     [Fact]
     public async Task A_scheme_of_the_application_is_bound_only_for_the_users_of_a_customer()
     {
@@ -293,6 +317,7 @@ public sealed class IdentityTenantTests
                 routes.MapGet("/callback", () => Results.SignIn(stranger, null, IdentityConstants.ExternalScheme));
             }
 
+            customer.MapGet("/private", () => "private").RequireAuthorization();
             customer.MapGet("/external", (ClaimsPrincipal _, HttpContext http) => AcceptsAsync(http, IdentityConstants.ExternalScheme));
             customer.MapGet("/own", (ClaimsPrincipal _, HttpContext http) => AcceptsAsync(http, Own));
             app.MapGet("/both", async (ClaimsPrincipal _, HttpContext http) =>

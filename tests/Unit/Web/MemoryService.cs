@@ -21,12 +21,12 @@ internal sealed class MemoryService : IAsyncDisposable
     private readonly WebApplication _app;
     private readonly List<AsyncServiceScope> _scopes = [];
 
-    private MemoryService(TestNode node, Action<IServiceCollection> configure)
+    private MemoryService(Action<IServiceCollection> addStore, Action<IServiceCollection> configure)
     {
         var builder = WebApplication.CreateEmptyBuilder(new());
         builder.Logging.SetMinimumLevel(LogLevel.Debug).AddProvider(new Recorder(Log));
         configure(builder.Services.AddSingleton<IServer>(_server).AddRouting());
-        builder.Services.AddRaftKvProblemDetails().AddApi(node);
+        addStore(builder.Services.AddRaftKvProblemDetails());
         _app = builder.Build();
         _app.UseExceptionHandler();
     }
@@ -34,13 +34,11 @@ internal sealed class MemoryService : IAsyncDisposable
     /// <summary>Level and text of each event, with the message of its exception.</summary>
     public ConcurrentQueue<string> Log { get; } = [];
 
-    public static async Task<MemoryService> StartAsync(TestNode node, Action<IServiceCollection> configure, Action<WebApplication>? map = null)
-    {
-        var service = new MemoryService(node, configure);
-        map?.Invoke(service._app);
-        await service._app.StartAsync();
-        return service;
-    }
+    public static Task<MemoryService> StartAsync(TestNode node, Action<IServiceCollection> configure, Action<WebApplication>? map = null) =>
+        new MemoryService(services => services.AddApi(node), configure).StartAsync(map);
+
+    public static Task<MemoryService> StartAsync(RaftKvClient client, Action<IServiceCollection> configure, Action<WebApplication> map) =>
+        new MemoryService(services => services.AddRaftKvClient(client), configure).StartAsync(map);
 
     /// <summary>Returns a service of a new scope.</summary>
     public T Get<T>()
@@ -87,6 +85,13 @@ internal sealed class MemoryService : IAsyncDisposable
     internal sealed record Answer(int Status, IHeaderDictionary Headers, string Body)
     {
         public string? this[string member] => JsonNode.Parse(Body)![member]?.ToString();
+    }
+
+    private async Task<MemoryService> StartAsync(Action<WebApplication>? map)
+    {
+        map?.Invoke(_app);
+        await _app.StartAsync();
+        return this;
     }
 
     private sealed record BodyDetection(bool CanHaveBody) : IHttpRequestBodyDetectionFeature;
