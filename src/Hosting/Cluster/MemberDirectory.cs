@@ -55,7 +55,9 @@ public sealed class MemberDirectory
         MemberDescription Describe(MemberRecord m)
         {
             var leads = runtime.Views.Count(v => v.Leader == m.Number);
-            return new(m.Name, m.Address, runtime.IsConnected(m.Number), m.Drains, VotesOf(m.Number), leads)
+            // The votes come from this node's replica of the catalogue. While that catches up, it cannot tell that a drain has ended.
+            var votes = Math.Max(VotesOf(m.Number), m.Drains && !_removal.IsMetaCurrent() ? 1 : 0);
+            return new(m.Name, m.Address, runtime.IsConnected(m.Number), m.Drains, votes, leads)
             {
                 Version = runtime.ProgramOf(m.Number),
                 DrainObstacle = m.Drains ? _removal.FindObstacle(m, record, runtime.Groups) : null,

@@ -166,7 +166,7 @@ internal sealed partial class MemberRemoval(MemberRecords records, NodeLink link
             : IsMetaCurrent() ? null : "this node's replica of the meta group is catching up";
 
     /// <summary>True if this node's replica of the meta group is current. Call it right after its leader has confirmed a read.</summary>
-    private bool IsMetaCurrent() => Runtime.Meta.Configuration.MemberOn(Self) != 0 && Runtime.Meta.BehindSince >= Runtime.Now - MaxLag;
+    public bool IsMetaCurrent() => Runtime.Meta.Configuration.MemberOn(Self) != 0 && Runtime.Meta.BehindSince >= Runtime.Now - MaxLag;
 
     /// <summary>Tells a member of its removal. Returns the rest of its drain time in milliseconds; 0 if it does not answer.</summary>
     private async Task<long> AnnounceAsync(ulong number, CancellationToken cancellationToken)

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Diagnostics;
+using System.Text;
 using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Server.Cli.Tables;
@@ -10,8 +11,8 @@ internal static class NodeCommand
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>Requests in a row that may time out while the command waits. Moving replicas can keep a node that busy.</summary>
-    private const int MaxTimeouts = 5;
+    /// <summary>Limit of a request during a drain. Moving replicas can keep a node busy, and a repeated removal could meet another node.</summary>
+    private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(150);
 
     /// <summary>Time for which a drain can stand still before the command fails with the reason.</summary>
     private static readonly TimeSpan ObstacleTime = TimeSpan.FromSeconds(10);
@@ -88,11 +89,11 @@ internal static class NodeCommand
     private static async Task RemoveDrainedAsync(string endpoint, string path, CancellationToken cancellation)
     {
         using var progress = new Progress();
-        for (var (isRepeated, timeouts) = (false, 0); ; isRepeated = true)
+        for (var isRepeated = false; ; isRepeated = true)
         {
             try
             {
-                await NodeClient.SendAsync(endpoint, HttpMethod.Delete, path, null, cancellation);
+                await SendDuringDrainAsync(endpoint, HttpMethod.Delete, path, cancellation);
                 return;
             }
             catch (CommandLineException e) when (isRepeated && e.Status == StatusCodes.Status404NotFound)
@@ -101,32 +102,13 @@ internal static class NodeCommand
             }
             catch (CommandLineException e) when (e.Code == "not-finished")
             {
-                timeouts = 0;
                 progress.Report("the node serves its clients for its drain time");
             }
-            catch (CommandLineException e) when (IsTimeout(e) && ++timeouts < MaxTimeouts)
-            {
-                progress.Report(e.Message);
-            }
         }
     }
 
-    private static async Task<string> ReadNodesAsync(string endpoint, Progress progress, CancellationToken cancellation)
-    {
-        for (var attempt = 1; ; attempt++)
-        {
-            try
-            {
-                return await NodeClient.SendAsync(endpoint, HttpMethod.Get, "/v1/nodes", null, cancellation);
-            }
-            catch (CommandLineException e) when (IsTimeout(e) && attempt < MaxTimeouts)
-            {
-                progress.Report(e.Message);
-            }
-        }
-    }
-
-    private static bool IsTimeout(CommandLineException failure) => failure is { IsTransient: true, InnerException: OperationCanceledException };
+    private static async Task<string> SendDuringDrainAsync(string endpoint, HttpMethod method, string path, CancellationToken cancellation) =>
+        Encoding.UTF8.GetString(await NodeClient.SendBytesAsync(endpoint, method, path, null, DrainTimeout, cancellation)).Trim();
 
     private static Command CreateGiveUp()
     {
@@ -154,16 +136,18 @@ internal static class NodeCommand
     private static async Task<string> WaitUntilDrainedAsync(string endpoint, string name, CancellationToken cancellation)
     {
         using var progress = new Progress();
-        var (most, blocked) = (0, Stopwatch.StartNew());
+        var (most, blocked) = (0, new Stopwatch());
         while (true)
         {
-            var answer = await ReadNodesAsync(endpoint, progress, cancellation);
+            var answer = await SendDuringDrainAsync(endpoint, HttpMethod.Get, "/v1/nodes", cancellation);
             if (NodeClient.Read<List<MemberDescription>>(endpoint, answer).Find(m => m.Name == name) is not { Votes: > 0 and var votes } node)
                 return answer;
             if (!node.Draining)
                 throw new CommandLineException(ExitCode.Failed, $"{name} was not drained: another request lets it vote again");
             if (node.DrainObstacle is null)
-                blocked.Restart();
+                blocked.Reset();
+            else if (!blocked.IsRunning)
+                blocked.Start();
             else if (blocked.Elapsed > ObstacleTime)
                 throw new CommandLineException(ExitCode.Failed, $"{name} still votes, and keeps draining: {Terminal.Printable(node.DrainObstacle)}");
             most = Math.Max(most, votes);
