@@ -61,6 +61,10 @@ internal sealed class Catalogue(IOperationExecutor executor, TimeSpan timeout)
     public IAsyncEnumerable<ReadOnlyMemory<byte>> ScanKeysAsync(ReadOnlyMemory<byte> prefix, CancellationToken cancellationToken) =>
         ScanAsync(prefix, new ScanOptions { KeysOnly = true }, static e => e.Key, cancellationToken);
 
+    /// <summary>Lists keys with their revisions, and without their values.</summary>
+    public IAsyncEnumerable<KeyEntry> ScanHeadersAsync(ReadOnlyMemory<byte> prefix, CancellationToken cancellationToken) =>
+        ScanAsync(prefix, new ScanOptions { KeysOnly = true }, static e => e, cancellationToken);
+
     /// <summary>True if this node's replica has a record with a prefix.</summary>
     public async Task<bool> HasLocalRecordAsync(ReadOnlyMemory<byte> prefix, CancellationToken cancellationToken)
     {

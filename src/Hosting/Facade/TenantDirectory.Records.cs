@@ -75,7 +75,7 @@ public sealed partial class TenantDirectory
         try
         {
             await ListMovesAsync(cancellationToken).CountAsync(cancellationToken).ConfigureAwait(false);
-            return true;
+            return Context.IsAdministrator = true;
         }
         catch (ClientAccessException)
         {

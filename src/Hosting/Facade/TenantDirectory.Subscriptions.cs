@@ -12,7 +12,7 @@ public sealed partial class TenantDirectory
     /// <remarks>
     /// The subscription is stored in each tenant, so changes wait for it while no instance runs this call. It begins with the present state.
     /// The instances take turns: a tenant has one batch at a time. After an exception of the handler, the records come again.
-    /// A dropped tenant gets an empty last batch, and so does the default tenant while it does not use the set.
+    /// A dropped tenant gets an empty last batch.
     /// </remarks>
     /// <param name="name">Name of the subscription, 1 to 64 characters of A-Z a-z 0-9 _ . and -. A set has up to 16.</param>
     /// <param name="prefix">Prefix of the records.</param>

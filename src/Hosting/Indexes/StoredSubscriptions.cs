@@ -112,12 +112,14 @@ internal static class StoredSubscriptions
         var (refusals, refused) = backlog == 0 ? ([], 0) : await SampleAsync(keys.Refusals, MaxListedRefusals).ConfigureAwait(false);
         var state = SubscriptionState.Read(keys.State, await read(keys.State).ConfigureAwait(false));
         var (anchor, now) = (await read(keys.Anchor).ConfigureAwait(false), client.WallNow);
-        var dates = marks.Concat(refusals).Select(static mark => SubscriptionKeys.DateOf(mark.Entry));
+        var (timers, expired) = await SampleAsync(keys.TimersDueAt(now), 1).ConfigureAwait(false);
+        var dates = marks.Concat(refusals).Select(static mark => SubscriptionKeys.DateOf(mark.Entry))
+            .Concat(timers.Select(timer => keys.DateOfTimer(timer.Key.Span)));
         return new()
         {
             Prefix = records.Prefix,
             Name = name,
-            Backlog = backlog,
+            Backlog = backlog + expired,
             Refused = refused,
             RefusedKeys = [.. refusals.Select(mark => records.NameOf(keys.OwnerOf(mark.Entry)))],
             Lag = TimeSpan.FromMilliseconds(now - dates.Append(now).Min()),

@@ -9,7 +9,7 @@ public sealed class SubscriptionDescription
     /// <summary>Name of the subscription.</summary>
     public required string Name { get; init; }
 
-    /// <summary>Number of changed records that the receiver has not confirmed.</summary>
+    /// <summary>Number of changes and expiries that the receiver has not confirmed.</summary>
     public long Backlog { get; init; }
 
     /// <summary>Number of those records that have failed in a batch of their own. They are sent again until the receiver accepts them.</summary>

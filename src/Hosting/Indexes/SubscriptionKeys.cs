@@ -63,6 +63,8 @@ internal sealed class SubscriptionKeys(RecordKeys records, string name)
     /// <summary>Returns the key of a record's timer. With its value it is as long as the mark, so a full tenant admits the exchange.</summary>
     public byte[] TimerOf(byte[] recordKey, long date) => [.. TimersAt(date), .. MarkOf(recordKey).AsSpan(_head.Length + 1)];
 
+    public KeyRange TimersDueAt(long now) => KeyRange.Between(Timers.From, TimersAt(DateAfter(now)));
+
     /// <summary>A damaged key is due at once, so that it hides no timer. The last date stands for all later ones, and is never due.</summary>
     public long DateOfTimer(ReadOnlySpan<byte> key)
     {

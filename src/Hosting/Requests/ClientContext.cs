@@ -23,6 +23,9 @@ internal sealed class ClientContext(ClientClock clock)
     /// <summary>True in a client without data.</summary>
     public bool IsRemote { get; init; }
 
+    /// <summary>True if a client without data has found out that it has the administrator's access token.</summary>
+    public bool IsAdministrator { get; set; }
+
     /// <summary>Returns the id of the cluster. It is valid after the first answer to a request.</summary>
     public Func<ulong> ReadClusterId { get; set; } = static () => 0;
 

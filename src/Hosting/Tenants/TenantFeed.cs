@@ -110,8 +110,9 @@ internal sealed class TenantFeed(Catalogue catalogue, GroupRequests requests, Le
     /// <summary>Returns the records of all tenants, and null for each dropped one that is not listed as such yet.</summary>
     private async Task<Dictionary<string, TenantRecord?>> ListAsync(CancellationToken stop)
     {
-        var dropped = !isPrefix ? [] : await catalogue.ScanKeysAsync(CatalogueKeys.DroppedPrefix, stop)
-            .Select(static found => Catalogue.Text(found.Span[CatalogueKeys.DroppedPrefix.Length..])).ToListAsync(stop).ConfigureAwait(false);
+        var dropped = !isPrefix ? [] : await catalogue.ScanHeadersAsync(CatalogueKeys.DroppedPrefix, stop)
+            .OrderBy(static found => found.Entry.Revision).TakeLast(MaxDropped)
+            .Select(static found => Catalogue.Text(found.Key.Span[CatalogueKeys.DroppedPrefix.Length..])).ToListAsync(stop).ConfigureAwait(false);
         Dictionary<string, TenantRecord?> records;
         lock (_gate)
             records = dropped.Except(_dropped).Union(_routes.Keys).ToDictionary(static name => name, static _ => default(TenantRecord));

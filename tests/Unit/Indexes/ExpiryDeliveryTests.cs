@@ -42,7 +42,11 @@ public class ExpiryDeliveryTests
         await t.People.PutAsync("a", new Person("a"), ForAMinute);
         await receiver.AssertEqualAsync(t.Tenant);
         await receiver.StopAsync();
+        Assert.Equal(0, (await t.People.ListSubscriptionsAsync())[0].Backlog);
         await PassAsync(120);
+        var waiting = (await t.People.ListSubscriptionsAsync())[0];
+        Assert.Equal(1, waiting.Backlog);
+        Assert.InRange(waiting.Lag.TotalSeconds, 55, 65);
         receiver.Subscribe(t.Cluster.CreateClient().Tenants);
         await PassAsync(5);
         Assert.Null(receiver.Find("a"));
@@ -167,6 +171,41 @@ public class ExpiryDeliveryTests
         Assert.Equal((1, 5), (receiver.Resends, receiver.Stored.Count));
         await PassAsync(200);
         Assert.Equal((2, null), (receiver.Resends, receiver.Find("e19")));
+    }
+
+    [Fact]
+    public async Task An_administrators_client_stores_the_timers_of_a_resend_in_a_full_tenant()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await t.People.PutAsync("a", new Person("a"), ForAMinute);
+        await t.Node.Tenants.AlterAsync(IndexedTenant.Name, settings => settings with { MaxKeys = 1 });
+        await using var receiver = new Receiver();
+        receiver.Subscribe(t.Cluster.CreateClient().Tenants);
+        await PassAsync(65);
+        Assert.Equal((1, null), (receiver.Resends, receiver.Find("a")));
+    }
+
+    [Fact]
+    public async Task A_resend_that_waits_for_its_quota_delays_no_change_of_another_tenant()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        var other = (await t.Node.Tenants.CreateAsync("other")).Records("p/", PersonJson.Default.Person);
+        await using var receiver = new Receiver();
+        receiver.Subscribe(t.Cluster.CreateClient().Tenants, new() { Concurrency = 1 });
+        var forAnHour = new WriteOptions { ExpiresAfter = TimeSpan.FromHours(1) };
+        await Task.WhenAll(Enumerable.Range(0, 300).Select(i => t.People.PutAsync($"{i}", new Person(null), forAnHour).AsTask()));
+        await receiver.AssertEqualAsync(t.Tenant);
+        await t.Node.Tenants.AlterAsync(IndexedTenant.Name, settings => settings with { MaxOperationsPerSecond = 20 });
+        await PassAsync(5);
+        await t.People.ResendAsync(Receiver.Name);
+        for (var i = 0; i < 10; i++)
+        {
+            await other.PutAsync($"{i}", new Person("other"));
+            await PassAsync(1);
+            Assert.NotNull(receiver.Find($"{i}", "other"));
+        }
+
+        Assert.Equal(1, receiver.Resends);
     }
 
     [Theory]

@@ -274,6 +274,37 @@ public class SubscriptionTests
     }
 
     [Fact]
+    public async Task The_latest_drops_are_delivered_and_delay_no_change()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        await t.Node.Tenants.CreateAsync("a-latest");
+        await using var receiver = await Receiver.SubscribeAsync(t);
+        await receiver.AssertEqualAsync(t.Tenant);
+        await receiver.StopAsync();
+        foreach (var numbers in Enumerable.Range(0, 10_000).Chunk(500))
+        {
+            await t.Node.Tenants.Parts.Catalogue.UpdateAsync(update =>
+            {
+                Array.ForEach(numbers, number => TenantFeed.RememberDrop(update, $"trial-{number}"));
+                return Task.CompletedTask;
+            }, default);
+        }
+
+        await t.Node.Tenants.DropAsync("a-latest");
+        await PassAsync(60);
+        var drops = new HashSet<string>();
+        receiver.Before = batch => batch.DropBelowVersion is not null && drops.Add(batch.Tenant) ? PassAsync(0.05) : Task.CompletedTask;
+        receiver.Subscribe(t.Node.Tenants);
+        await PassAsync(20);
+        await t.People.PutAsync("a", new Person("a"));
+        await PassAsync(1);
+        Assert.NotNull(receiver.Find("a"));
+        Assert.InRange(drops.Count, 1, 5_000);
+        await PassAsync(60);
+        Assert.Contains("a-latest", drops);
+    }
+
+    [Fact]
     public async Task A_tenants_token_marks_its_changes_within_the_allowance_and_causes_no_resend()
     {
         await using var t = await IndexedTenant.StartAsync(partitions: 2, records: 20);

@@ -98,7 +98,7 @@ internal sealed class DeliveryTurn(
         var place = progress.UnstoredPlace.ResendVersion == State.ResendVersion ? progress.UnstoredPlace.Continuation : State.Continuation;
         var mayDrop = await MayDropAsync().ConfigureAwait(false);
         var (page, drops, isOver) = (default(RangePage<KeyEntry>)!, false, false);
-        var failure = await TryHandleAsync(ReadAsync).ConfigureAwait(false);
+        var failure = await stored.RetryAsync(() => subscriber.RunBulkAsync(ReadAndHandleAsync, cancellationToken)).ConfigureAwait(false);
         if (isOver)
             return false;
         progress.Resend.Advance(page, isAccepted: failure is null);
@@ -126,7 +126,7 @@ internal sealed class DeliveryTurn(
         progress.HeldResend = page.Continuation is null ? State.ResendVersion : null;
         return true;
 
-        async Task<RawBatch> ReadAsync()
+        async Task<Exception?> ReadAndHandleAsync()
         {
             // A held resend has seen the last record. Later ones have marks.
             page = IsResendHeld() ? new() : await stored.ReadRecordsAsync(progress.Resend.Size, place).ConfigureAwait(false);
@@ -135,7 +135,8 @@ internal sealed class DeliveryTurn(
             // No mark would remember these records if the turn ended after the handler.
             isOver = !await TryStartTimersAsync(
                 [.. page.Items.Where(ExpiryTimers.Ends).Select(static record => (record, default(KeyEntry?)))]).ConfigureAwait(false);
-            return isOver ? new([], [], 0) : new(page.Items, [], BeginBatch(), drops ? State.ResendVersion : null);
+            return isOver ? null : await TryHandleAsync(
+                () => Task.FromResult(new RawBatch(page.Items, [], BeginBatch(), drops ? State.ResendVersion : null))).ConfigureAwait(false);
         }
     }
 
@@ -200,7 +201,8 @@ internal sealed class DeliveryTurn(
         try
         {
             progress.NoteBehind(marks.Items.Min(static mark => (long?)SubscriptionKeys.DateOf(mark.Entry)));
-            var failure = marks.Items.Count == 0 ? null : await TryHandleAsync(ReadAsync).ConfigureAwait(false);
+            // The repetitions of the read wait without a slot, so a tenant above its quota delays no other.
+            var failure = marks.Items.Count == 0 ? null : await stored.RetryAsync(() => TryHandleAsync(ReadAsync)).ConfigureAwait(false);
             isAccepted = failure is null;
             return failure;
         }
@@ -212,11 +214,9 @@ internal sealed class DeliveryTurn(
         async Task<RawBatch> ReadAsync() => await stored.ReadMarkedAsync(marks.Items).ConfigureAwait(false) with { Version = BeginBatch() };
     }
 
-    /// <summary>The repetitions of the read wait without a slot, so a tenant above its quota delays no other.</summary>
     private async Task<Exception?> TryHandleAsync(Func<Task<RawBatch>> read)
     {
-        var (batch, failure) = await stored.RetryAsync(() => subscriber.TryHandleAsync(stored.Records, read, cancellationToken))
-            .ConfigureAwait(false);
+        var (batch, failure) = await subscriber.TryHandleAsync(stored.Records, read, cancellationToken).ConfigureAwait(false);
         _ending = [.. batch.Records.Where(ExpiryTimers.Ends)];
         if (failure is not null)
             cancellationToken.ThrowIfCancellationRequested();

@@ -80,7 +80,8 @@ internal sealed class ExpiryTimers(SubscriptionStore stored, CancellationToken c
         olds.ForEach(old => batch.Require(old.Key, old.Entry.Revision));
         olds.ForEach(old => batch.Delete(old.Key));
         // The timers of a resend would use up the allowance for good.
-        var kind = olds.Count == 0 && Client.Context.IsRemote ? CommandKind.Put : Client.Prefer(CommandKind.PutBeyondQuota);
+        var kind = olds.Count == 0 && Client.Context is { IsRemote: true, IsAdministrator: false }
+            ? CommandKind.Put : Client.Prefer(CommandKind.PutBeyondQuota);
         Array.ForEach(part, exchange => batch.Put(exchange.Key, exchange.Value, default, kind));
         var operation = StaleEntries.RentForCleanUp<BatchOutcome>(Client, Client.Timeout);
         batch.CopyTo(operation.Command);

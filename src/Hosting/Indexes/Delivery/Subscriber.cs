@@ -44,6 +44,9 @@ internal sealed partial class Subscriber(
     // Limits the batches that are read or handled at a time.
     private readonly SemaphoreSlim _slots = new(options.Concurrency);
 
+    // Limits the pages of resends and the drops that are read or wait for a slot, so that changes find few of them ahead.
+    private readonly SemaphoreSlim _bulkSlots = new(options.Concurrency);
+
     // Failed batches of all tenants since the receiver has accepted one.
     private long _failures;
 
@@ -70,7 +73,25 @@ internal sealed partial class Subscriber(
         await ended.ConfigureAwait(false);
     }
 
-    public void Dispose() => _slots.Dispose();
+    public void Dispose()
+    {
+        _slots.Dispose();
+        _bulkSlots.Dispose();
+    }
+
+    /// <summary>Runs the read and the <see cref="TryHandleAsync"/> of a resend's page, or of a drop. Its waits delay no change.</summary>
+    public async Task<T> RunBulkAsync<T>(Func<Task<T>> work, CancellationToken cancellationToken)
+    {
+        await _bulkSlots.WaitAsync(cancellationToken).ConfigureAwait(false);
+        try
+        {
+            return await work().ConfigureAwait(false);
+        }
+        finally
+        {
+            _bulkSlots.Release();
+        }
+    }
 
     /// <summary>Gives a batch to the handler, unless it has no content. Throws if the read does, and returns the handler's exception.</summary>
     /// <remarks>The read waits for a slot, so waiting tenants hold no records in memory.</remarks>

@@ -174,7 +174,8 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
         var version = _highestVersion = Math.Max(_highestVersion + 1, now);
         _progress.NoteBehind(SubscriptionState.DateOf(now));
         var batch = Task.FromResult(new RawBatch([], [], version, version));
-        if ((await subscriber.TryHandleAsync(_store!, () => batch, stop).ConfigureAwait(false)).Failure is { } failure)
+        var (_, failure) = await subscriber.RunBulkAsync(() => subscriber.TryHandleAsync(_store!, () => batch, stop), stop).ConfigureAwait(false);
+        if (failure is not null)
             ExceptionDispatchInfo.Throw(failure);
         _progress.Pauses.Reset();
     }
@@ -224,7 +225,9 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
         var (turn, began) = (new DeliveryTurn(subscriber, stored, view, _progress, cancellationToken), Clock.GetTimestamp());
         try
         {
+            // Another instance may have had a turn since these were read.
             _progress.RefusedSince = await stored.ReadRefusedSinceAsync().ConfigureAwait(false);
+            _progress.NoteTimer(await new ExpiryTimers(stored, cancellationToken).ReadNextAsync().ConfigureAwait(false));
             do
                 ForgetChange();
             while (await turn.RunRoundAsync().ConfigureAwait(false) && await AwaitNextRoundAsync(turn, cancellationToken).ConfigureAwait(false)
