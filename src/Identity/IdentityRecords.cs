@@ -15,13 +15,11 @@ internal abstract class IdentityRecords<T>(Tenant tenant, IdentityErrorDescriber
 
     protected RecordSet<T> Records { get; } = tenant.Records<T>();
 
-    protected Tenant Tenant => tenant;
-
     protected IdentityErrorDescriber Errors => errors;
 
     public Task<IdentityResult> CreateAsync(T item, CancellationToken cancellationToken) => WriteAsync(item, isNew: true, cancellationToken);
 
-    public virtual Task<IdentityResult> UpdateAsync(T item, CancellationToken cancellationToken) => WriteAsync(item, isNew: false, cancellationToken);
+    public Task<IdentityResult> UpdateAsync(T item, CancellationToken cancellationToken) => WriteAsync(item, isNew: false, cancellationToken);
 
     public Task<IdentityResult> DeleteAsync(T item, CancellationToken cancellationToken) => tenant.TransactAsync(async tx =>
     {

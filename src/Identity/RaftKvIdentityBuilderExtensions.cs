@@ -72,7 +72,7 @@ public static class RaftKvIdentityBuilderExtensions
             configure?.Invoke(set);
         });
         builder.Services.AddHttpContextAccessor()
-            .AddSingleton<IAuthorizationHandler, TenantAuthorization>()
+            .AddSingleton<IAuthorizationHandler, TenantAuthorization<TUser>>()
             .AddSingleton<IValidateOptions<CookieAuthenticationOptions>, TenantTickets>()
             .AddSingleton<IValidateOptions<BearerTokenOptions>, TenantTickets>();
         return builder;

@@ -11,9 +11,10 @@ using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Identity;
 
-/// <summary>Fails each policy of an endpoint if the request's final user belongs to another tenant than the request.</summary>
+/// <summary>Fails each policy of an endpoint unless the request's final user belongs to the request's tenant.</summary>
 /// <remarks>Invariant: a tenant that was decided before the last scheme ran serves no user of another (<c>IdentityTenantTests</c>).</remarks>
-internal sealed class TenantAuthorization(IHttpContextAccessor requests, IOptions<IdentityOptions> identity) : IAuthorizationHandler
+internal sealed class TenantAuthorization<TUser>(IHttpContextAccessor requests, IOptions<IdentityOptions> identity) : IAuthorizationHandler
+    where TUser : RaftKvUser
 {
     public async Task HandleAsync(AuthorizationHandlerContext context)
     {
@@ -24,7 +25,7 @@ internal sealed class TenantAuthorization(IHttpContextAccessor requests, IOption
             Endpoint => requests.HttpContext,
             _ => null,
         };
-        var origins = TenantTickets.FindOrigins(context.User, identity.Value).ToList();
+        var origins = TenantStamps.FindOrigins(context.User, identity.Value).ToList();
         // A policy with several schemes merges their roles.
         if (origins.Count > 1)
             context.Fail(new(this, "The user has the logins of two tenants."));
@@ -34,27 +35,33 @@ internal sealed class TenantAuthorization(IHttpContextAccessor requests, IOption
         {
             context.Fail(new(this, "With this user, the resolver does not name the tenant of the request."));
         }
-        else if (origins is [var origin] && TenantScope.Probe(http.RequestServices) == origin && await IsOfDroppedTenantAsync(http, context.User))
+        else if (origins is [var origin] && TenantScope.Probe(http.RequestServices) == origin && !await HasUserAsync(http, context.User))
         {
-            context.Fail(new(this, "The tenant of the login was dropped."));
+            context.Fail(new(this, "The tenant does not have the user of the login."));
             var scheme = http.Features.Get<IAuthenticateResultFeature>()?.AuthenticateResult?.Ticket?.AuthenticationScheme;
             if (scheme == IdentityConstants.ApplicationScheme && !http.Response.HasStarted)
                 await http.SignOutAsync(scheme);
         }
     }
 
-    /// <summary>A ticket is read synchronously, and so checks only the tenant's name. A later tenant can have that too.</summary>
-    private async Task<bool> IsOfDroppedTenantAsync(HttpContext http, ClaimsPrincipal user)
+    /// <summary>A ticket has only the name of its tenant. After a drop or a restore, that can be the name of another customer.</summary>
+    private async Task<bool> HasUserAsync(HttpContext http, ClaimsPrincipal login)
     {
+        var (claims, users) = (identity.Value.ClaimsIdentity, http.RequestServices.GetRequiredService<IUserStore<TUser>>());
         try
         {
-            var origin = await TenantTickets.FindOriginAsync(http.RequestServices.GetRequiredService<CurrentTenant>().Tenant, http.RequestAborted);
-            return !user.FindAll(identity.Value.ClaimsIdentity.SecurityStampClaimType)
-                .Any(claim => claim.Value.EndsWith(origin, StringComparison.Ordinal));
+            foreach (var own in login.Identities.Where(each => TenantStamps.FindOrigins(new(each), identity.Value).Any()))
+            {
+                var user = own.FindFirst(claims.UserIdClaimType) is { } id ? await users.FindByIdAsync(id.Value, http.RequestAborted) : null;
+                if (user is null || !TenantStamps.AreOfOneUser(user.SecurityStamp, own.FindFirst(claims.SecurityStampClaimType)?.Value))
+                    return false;
+            }
+
+            return true;
         }
         catch (UnknownTenantException)
         {
-            return true;
+            return false;
         }
     }
 }

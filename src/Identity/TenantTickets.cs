@@ -1,4 +1,3 @@
-using System.Security.Claims;
 using Microsoft.AspNetCore.Authentication;
 using Microsoft.AspNetCore.Authentication.BearerToken;
 using Microsoft.AspNetCore.Authentication.Cookies;
@@ -7,7 +6,6 @@ using Microsoft.AspNetCore.Identity;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using RaftKv.Hosting;
-using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Identity;
@@ -22,18 +20,6 @@ internal sealed class TenantTickets(IHttpContextAccessor requests, IOptions<Iden
 {
     /// <summary>Name of the ticket's property. Issued tickets have it, so it never changes.</summary>
     private const string TenantProperty = "RaftKv.Tenant";
-
-    /// <summary>Precedes the tenant in a security stamp. No name of a tenant has it.</summary>
-    private const char Separator = '@';
-
-    /// <summary>Returns the end of the security stamps that Identity sees. Its tokens depend on them, so a copy of a user refuses them.</summary>
-    public static async ValueTask<string> FindOriginAsync(Tenant pinned, CancellationToken cancellationToken) =>
-        $"{Separator}{await pinned.Client.FindPinnedIdAsync(cancellationToken)}{Separator}{pinned.Client.Name}";
-
-    /// <summary>Returns the tenants from whose stores the identities of a principal were made.</summary>
-    public static IEnumerable<string> FindOrigins(ClaimsPrincipal user, IdentityOptions options) =>
-        user.FindAll(options.ClaimsIdentity.SecurityStampClaimType).Select(static claim => claim.Value.Split(Separator))
-            .Where(static parts => parts.Length > 1).Select(static parts => parts[^1]).Distinct();
 
     public ValidateOptionsResult Validate(string? name, CookieAuthenticationOptions options)
     {
@@ -88,7 +74,7 @@ internal sealed class TenantTickets(IHttpContextAccessor requests, IOptions<Iden
     {
         var http = requests.HttpContext;
         // The callback of an external provider can have one address for all customers.
-        var tenant = FindOrigins(ticket.Principal, identity.Value).FirstOrDefault()
+        var tenant = TenantStamps.FindOrigins(ticket.Principal, identity.Value).FirstOrDefault()
             ?? (NeedsTenant(scheme) ? http?.RequestServices.GetRequiredService<CurrentTenant>().Name
                 : scheme == IdentityConstants.ExternalScheme && http is not null ? RequestTenant.Find(http) : null);
         var properties = ticket.Properties.Clone();

@@ -52,15 +52,15 @@ internal sealed partial class UserStore<TUser, TRole>
     public Task SetLockoutEnabledAsync(TUser user, bool value, CancellationToken _) => Task.FromResult(user.LockoutEnabled = value);
 
     public Task<DateTimeOffset?> GetLockoutEndDateAsync(TUser user, CancellationToken _) =>
-        Task.FromResult(new[] { user.LockoutEnd, failures.FindLockoutEnd(Customer, user.Id, options.Lockout) }.Max());
+        Task.FromResult(new[] { user.LockoutEnd, failures.FindLockoutEnd(Customer, user, options.Lockout) }.Max());
 
     public Task SetLockoutEndDateAsync(TUser user, DateTimeOffset? value, CancellationToken _) => Task.FromResult(user.LockoutEnd = value);
 
-    public async Task<string?> GetSecurityStampAsync(TUser user, CancellationToken cancellationToken) =>
-        Customer is not null && user.SecurityStamp is { } stamp
-            ? stamp + await TenantTickets.FindOriginAsync(Tenant, cancellationToken) : user.SecurityStamp;
+    public Task<string?> GetSecurityStampAsync(TUser user, CancellationToken _) =>
+        Task.FromResult(Customer is not null && user.SecurityStamp is { } stamp ? TenantStamps.Bind(stamp, Customer) : user.SecurityStamp);
 
-    public Task SetSecurityStampAsync(TUser user, string value, CancellationToken _) => Task.FromResult(user.SecurityStamp = value);
+    public Task SetSecurityStampAsync(TUser user, string value, CancellationToken _) =>
+        Task.FromResult(user.SecurityStamp = Customer is null ? value : TenantStamps.Renew(user.SecurityStamp, value));
 
     public Task<string?> GetAuthenticatorKeyAsync(TUser user, CancellationToken _) => Task.FromResult(user.AuthenticatorKey);
 
@@ -72,7 +72,7 @@ internal sealed partial class UserStore<TUser, TRole>
 
     public Task<int> IncrementAccessFailedCountAsync(TUser user, CancellationToken _)
     {
-        failures.Add(Customer, user.Id, options.Lockout);
+        failures.Add(Customer, user, options.Lockout);
         return Task.FromResult(++user.AccessFailedCount);
     }
 

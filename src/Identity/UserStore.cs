@@ -33,14 +33,6 @@ internal sealed partial class UserStore<TUser, TRole>(Tenant tenant, IdentityErr
         .Index(IndexNames.Membership, user => user.Memberships)
         .IndexWithRule(IndexNames.Passkey, () => true, user => user.Passkeys.Select(passkey => passkey.Id));
 
-    public override async Task<IdentityResult> UpdateAsync(TUser item, CancellationToken cancellationToken)
-    {
-        var result = await base.UpdateAsync(item, cancellationToken);
-        if (result.Succeeded)
-            failures.Remove(Customer, item.Id);
-        return result;
-    }
-
     /// <exception cref="InvalidOperationException">Several users have the address, and the options allow that.</exception>
     public Task<TUser?> FindByEmailAsync(string normalizedEmail, CancellationToken cancellationToken) =>
         FindOnlyAsync(IndexNames.Email, normalizedEmail, _ => true, cancellationToken);

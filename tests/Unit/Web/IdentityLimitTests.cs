@@ -85,8 +85,7 @@ public sealed class IdentityLimitTests
             await tenant.PutAsync("identity/user/ada", stored.Replace("ada@example", "bob@example", StringComparison.Ordinal));
         await Wait.SimulatedAsync(TimeSpan.FromSeconds(2), default);
 
-        // Without room, the first two failures are stored.
-        for (var guess = 0; guess < (isQuota ? 5 : 3); guess++)
+        for (var guess = 0; guess < 3; guess++)
         {
             Assert.False(await IsLockedAsync("ada"));
             Assert.NotEqual(200, await LogInAsync("ada", "wrong"));
@@ -98,8 +97,8 @@ public sealed class IdentityLimitTests
         Assert.Equal(200, await LogInAsync("bob", Password));
 
         await tenants.AlterAsync("accounts", settings => settings with { MaxBytes = 0 });
-        await tenant.PutAsync("identity/user/ada", stored);
-        await Succeeds(users.SetLockoutEndDateAsync((await users.FindByIdAsync("ada"))!, null));
+        // Another instance unlocks the user.
+        await tenant.PutAsync("identity/user/ada", stored.Replace("\"concurrencyStamp\":\"", "\"concurrencyStamp\":\"x", StringComparison.Ordinal));
         Assert.Equal(200, await LogInAsync("ada", Password));
 
         async Task<int> LogInAsync(string email, string password) => (await service.SendAsync("/login", new { email, password })).Status;
@@ -113,19 +112,20 @@ public sealed class IdentityLimitTests
         await using var cluster = await TestCluster.StartAsync();
         var (failures, brief) = (new UnstoredFailures(), new LockoutOptions { MaxFailedAccessAttempts = 2, DefaultLockoutTimeSpan = Second });
         var endless = new LockoutOptions { MaxFailedAccessAttempts = 1, DefaultLockoutTimeSpan = TimeSpan.MaxValue };
-        failures.Add("acme", "ada", endless);
-        failures.Add("acme", "bob", brief);
-        failures.Add("acme", "eve", brief);
+        var (ada, bob, eve) = (Named("ada"), Named("bob"), Named("eve"));
+        failures.Add("acme", ada, endless);
+        failures.Add("acme", bob, brief);
+        failures.Add("acme", eve, brief);
         await Wait.SimulatedAsync(2 * Second, default);
-        failures.Add("acme", "bob", brief);
-        Assert.Null(failures.FindLockoutEnd("acme", "bob", brief));
+        failures.Add("acme", bob, brief);
+        Assert.Null(failures.FindLockoutEnd("acme", bob, brief));
 
-        Assert.NotNull(failures.FindLockoutEnd("acme", "eve", endless));
+        Assert.NotNull(failures.FindLockoutEnd("acme", eve, endless));
         for (var i = 0; i < 2_000; i++)
-            failures.Add("other", $"{i}", brief);
-        Assert.Null(failures.FindLockoutEnd("acme", "eve", endless));
-        Assert.Equal(DateTimeOffset.MaxValue, failures.FindLockoutEnd("acme", "ada", endless));
-        Assert.Null(failures.FindLockoutEnd("other", "ada", endless));
+            failures.Add("other", Named($"{i}"), brief);
+        Assert.Null(failures.FindLockoutEnd("acme", eve, endless));
+        Assert.Equal(DateTimeOffset.MaxValue, failures.FindLockoutEnd("acme", ada, endless));
+        Assert.Null(failures.FindLockoutEnd("other", ada, endless));
     }
 
     [Fact]

@@ -193,14 +193,18 @@ public sealed class IdentityTenantTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task A_login_outlasts_a_rollback_but_is_not_valid_at_a_later_tenant_with_its_name(bool isCookie)
+    public async Task A_login_outlasts_a_new_stamp_and_a_restore_but_is_not_valid_at_a_later_customer_with_its_name(bool isCookie)
     {
         await using var site = await Site.StartAsync();
         var (node, login) = (site.Cluster.Nodes[0].Node, await (isCookie ? site.CookieAsync("acme") : site.BearerAsync("acme")));
         using var backup = new MemoryStream();
         await node.BackupAsync(backup, new() { Tenants = ["acme"] });
+        var users = site.UsersOf("acme");
+        await Succeeds(users.UpdateSecurityStampAsync((await users.FindByIdAsync("ada"))!));
+        Assert.Equal(200, (await site.SendAsync("/acme/private", null, login)).Status);
+        await node.Tenants.DropAsync("acme");
         backup.Position = 0;
-        await node.RestoreAsync(backup, new() { Tenants = ["acme"], Replace = true });
+        await node.RestoreAsync(backup, new() { Tenants = ["acme"] });
         Assert.Equal(200, (await site.SendAsync("/acme/private", null, login)).Status);
 
         await node.Tenants.DropAsync("acme");
@@ -211,6 +215,7 @@ public sealed class IdentityTenantTests
         Assert.Equal(isCookie, answer.Headers.SetCookie.Count > 0);
 
         await Succeeds(site.UsersOf("acme").CreateAsync(Named("ada"), Password));
+        Assert.Equal(403, (await site.SendAsync("/acme/private", null, login)).Status);
         Assert.Equal(200, (await site.SendAsync("/acme/private", null, await site.BearerAsync("acme"))).Status);
     }
 
