@@ -60,6 +60,22 @@ public sealed class HubHostTests
     }
 
     [Fact]
+    public async Task The_drop_of_a_tenant_at_another_node_closes_only_its_connections()
+    {
+        await using var cluster = await PatientCluster.StartAsync(2);
+        var tenants = cluster.Nodes[1].Node.Tenants;
+        foreach (var name in new[] { "a", "b" })
+            await (await tenants.CreateAsync(name)).PutAsync("price", name);
+        await using var app = await StartAsync(services => services.AddRaftKv(cluster.Nodes[0]));
+        using var first = await ConnectAsync(app, "prices", "a", HttpTransportType.WebSockets);
+        using var second = await ConnectAsync(app, "prices", "b", HttpTransportType.WebSockets);
+        Assert.Equal("a", await first.InvokeAsync(nameof(Prices.Read)));
+        await tenants.DropAsync("a");
+        Assert.Equal(7, (int?)(await first.ReadAsync())["type"]);
+        Assert.Equal("b", await second.InvokeAsync(nameof(Prices.Read)));
+    }
+
+    [Fact]
     public async Task A_client_without_data_gets_tenants_but_cannot_start_the_backplane()
     {
         await using var cluster = await PatientCluster.StartAsync();
