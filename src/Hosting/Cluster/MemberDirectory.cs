@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Node;
@@ -49,18 +50,21 @@ public sealed class MemberDirectory
     public async Task<IReadOnlyList<MemberDescription>> ListAsync(CancellationToken cancellationToken = default)
     {
         var record = await Records.ReadAsync(cancellationToken).ConfigureAwait(false);
-        var runtime = Node.Runtime;
+        // This node's copy of the groups can be behind, and must not report the end of a drain too early.
+        var latest = record.Members.Any(static m => m.Drains) ? await Records.ReadGroupsAsync(cancellationToken).ConfigureAwait(false) : null;
+        var (runtime, lag) = (Node.Runtime, _removal.FindLag());
         return [.. record.Members.Select(Describe)];
 
         MemberDescription Describe(MemberRecord m)
         {
             var leads = runtime.Views.Count(v => v.Leader == m.Number);
-            // The votes come from this node's replica of the catalogue. While that catches up, it cannot tell that a drain has ended.
-            var votes = Math.Max(VotesOf(m.Number), m.Drains && !_removal.IsMetaCurrent() ? 1 : 0);
+            var votes = VotesOf(m.Number, runtime.Groups);
+            if (m.Drains && votes == 0)
+                votes = Math.Max(VotesOf(m.Number, latest!), lag is null ? 0 : 1);
             return new(m.Name, m.Address, runtime.IsConnected(m.Number), m.Drains, votes, leads)
             {
                 Version = runtime.ProgramOf(m.Number),
-                DrainObstacle = m.Drains ? _removal.FindObstacle(m, record, runtime.Groups) : null,
+                DrainObstacle = m.Drains ? lag ?? _removal.FindObstacle(m, record, runtime.Groups) : null,
             };
         }
     }
@@ -180,7 +184,7 @@ public sealed class MemberDirectory
         return [.. record.Members.Select(m => new PlacementNode(m.Number, m.Drains, Node.Runtime.IsConnected(m.Number)))];
     }
 
-    private int VotesOf(ulong node) =>
-        Majorities.GroupsOn(node, Node.Runtime.Groups, Node.Runtime.Members).Count()
+    private int VotesOf(ulong node, GroupMap groups) =>
+        Majorities.GroupsOn(node, groups, Node.Runtime.Members).Count()
         + (Majorities.Votes(node, Node.Runtime.Meta.Configuration) ? 1 : 0);
 }

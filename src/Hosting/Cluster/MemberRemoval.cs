@@ -143,6 +143,9 @@ internal sealed partial class MemberRemoval(MemberRecords records, NodeLink link
             : $"its votes wait for {string.Join(", ", away.Select(m => m.Name))}, which cannot be reached";
     }
 
+    /// <summary>Returns a part of a sentence unless <see cref="IsMetaCurrent"/>.</summary>
+    public string? FindLag() => IsMetaCurrent() ? null : "this node's replica of the meta group is catching up";
+
     [LoggerMessage(566, LogLevel.Information, "the removal of node {node} waits: {reason}")]
     private static partial void RemovalWaits(ILogger logger, string node, string reason);
 
@@ -163,10 +166,10 @@ internal sealed partial class MemberRemoval(MemberRecords records, NodeLink link
         ListAwaited(member, record, map).Select(g => g.Number).ToList() is [_, ..] held
             ? $"other nodes are taking over {GroupNames.Of(held)}"
             : Majorities.Votes(member, Runtime.Meta.Configuration) ? "it still votes in the meta group"
-            : IsMetaCurrent() ? null : "this node's replica of the meta group is catching up";
+            : FindLag();
 
     /// <summary>True if this node's replica of the meta group is current. Call it right after its leader has confirmed a read.</summary>
-    public bool IsMetaCurrent() => Runtime.Meta.Configuration.MemberOn(Self) != 0 && Runtime.Meta.BehindSince >= Runtime.Now - MaxLag;
+    private bool IsMetaCurrent() => Runtime.Meta.Configuration.MemberOn(Self) != 0 && Runtime.Meta.BehindSince >= Runtime.Now - MaxLag;
 
     /// <summary>Tells a member of its removal. Returns the rest of its drain time in milliseconds; 0 if it does not answer.</summary>
     private async Task<long> AnnounceAsync(ulong number, CancellationToken cancellationToken)
