@@ -40,6 +40,14 @@ internal sealed class Receiver(Scheduler scheduler, RunTrace trace, Random rando
 
     public void Mend() => _fault = Fault.None;
 
+    /// <summary>Loses the tickets of a subscription in all tenants. The versions stay.</summary>
+    public void Lose(string subscription)
+    {
+        trace.Add($"fault: the receiver loses the tickets of {subscription}");
+        foreach (var (_, copy) in _copies.Where(each => each.Key.Subscription == subscription))
+            copy.Tickets.Clear();
+    }
+
     /// <summary>The handler of all subscriptions. A request that is on its way arrives even if its instance stops.</summary>
     public async Task HandleAsync(RecordBatch<Ticket> batch)
     {

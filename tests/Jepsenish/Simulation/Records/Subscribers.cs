@@ -8,6 +8,9 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Records;
 /// <summary>Runs two subscriptions in each instance. Each release renames the first, and raises the generation of the second.</summary>
 internal sealed class Subscribers(Receiver receiver, Findings findings) : IDisposable
 {
+    /// <summary>Its copy is lost before each release.</summary>
+    private const string Cache = "cache";
+
     // By the name of the node. The client gets a new name with each release, and always has the empty one here.
     private readonly Dictionary<string, (Release Release, CancellationTokenSource Stop)> _running = [];
     private readonly List<Task> _started = [];
@@ -21,6 +24,8 @@ internal sealed class Subscribers(Receiver receiver, Findings findings) : IDispo
     public void Start(Instance at)
     {
         var place = at.Node is null ? "" : at.Name;
+        if (_running.Count > 0 && _running.Values.All(each => each.Release.Number < at.Release.Number))
+            receiver.Lose(Cache);
         Stop(place);
         _running[place] = (at.Release, new CancellationTokenSource());
         foreach (var (name, generation) in SubscriptionsOf(at.Release))
@@ -36,7 +41,7 @@ internal sealed class Subscribers(Receiver receiver, Findings findings) : IDispo
 
     public void Dispose() => StopAll();
 
-    private static (string Name, int Generation)[] SubscriptionsOf(Release release) => [($"search-{release.Number}", 0), ("cache", release.Number)];
+    private static (string Name, int Generation)[] SubscriptionsOf(Release release) => [($"search-{release.Number}", 0), (Cache, release.Number)];
 
     private async Task SubscribeAsync(Instance at, string name, int generation, CancellationToken stop)
     {
