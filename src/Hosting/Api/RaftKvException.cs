@@ -58,6 +58,9 @@ public sealed class WrongValueException(string message) : RaftKvException(messag
 
     /// <summary>Prefix of the guarded record set that the write has bypassed; null for other causes.</summary>
     internal string? GuardedSet { get; init; }
+
+    /// <summary>True if the key keeps a record set from getting its guard. The message does not name the key.</summary>
+    internal bool PreventsGuard { get; init; }
 }
 
 /// <summary>

@@ -34,6 +34,7 @@ internal sealed partial class SchemaKeeper(DeclaredSet set, ClientContext contex
     {
         DuplicateValueException e => $"The unique index {e.Index} has duplicates, or a rewrite would make one. ListIndexesAsync names stored ones.",
         IndexNotReadyException e => $"The index {e.Index} cannot answer. A read of it throws the reason.",
+        WrongValueException { PreventsGuard: true } => failure.Message,
         UnavailableException or QuotaExceededException or LimitExceededException or ClientAccessException => failure.Message,
         _ => $"A build or a rewrite has thrown {failure.GetType().Name}. A read of the index, or RewriteAsync, throws the details.",
     };

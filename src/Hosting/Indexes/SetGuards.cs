@@ -48,8 +48,11 @@ internal static class SetGuards
         await foreach (var key in store.Client.Scan(store.Keys.Records, new() { KeysOnly = true }, cancellationToken).ConfigureAwait(false))
         {
             if (key.Entry.Kind != KeyKind.Value)
-                throw new WrongValueException(
-                    $"The records '{store.Keys.Prefix}' cannot be guarded, because a key with their prefix has the kind {key.Entry.Kind}.");
+            {
+                var message = $"The records '{store.Keys.Prefix}' cannot be guarded, because a key with their prefix has the kind {key.Entry.Kind}. "
+                    + "The exception of GuardAsync has that key.";
+                throw new WrongValueException(message) { Key = key.Key.ToArray(), PreventsGuard = true };
+            }
         }
     }
 

@@ -140,7 +140,7 @@ public class GuardedSetTests
         await t.Tenant.Hash("p/hash").PutAsync("field", "1");
         var refusal = await Assert.ThrowsAsync<WrongValueException>(() => t.People.GuardAsync());
         Assert.Contains("has the kind Hash", refusal.Message, StringComparison.Ordinal);
-        await t.Tenant.DeleteAsync("p/hash");
+        await t.Tenant.DeleteAsync(refusal.Key);
         await t.People.GuardAsync();
         await AssertGuardedAsync(t.Tenant);
     }

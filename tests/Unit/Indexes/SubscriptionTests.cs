@@ -297,8 +297,9 @@ public class SubscriptionTests
         receiver.Subscribe(t.Node.Tenants);
         await PassAsync(20);
         await t.People.PutAsync("a", new Person("a"));
-        await PassAsync(1);
-        Assert.NotNull(receiver.Find("a"));
+        await t.People.ResendAsync(Receiver.Name);
+        await PassAsync(2);
+        Assert.Equal(("a", 2), (receiver.Find("a")?.Email, receiver.Resends));
         Assert.InRange(drops.Count, 1, 5_000);
         await PassAsync(60);
         Assert.Contains("a-latest", drops);

@@ -98,7 +98,7 @@ internal sealed class DeliveryTurn(
         var place = progress.UnstoredPlace.ResendVersion == State.ResendVersion ? progress.UnstoredPlace.Continuation : State.Continuation;
         var mayDrop = await MayDropAsync().ConfigureAwait(false);
         var (page, drops, isOver) = (default(RangePage<KeyEntry>)!, false, false);
-        var failure = await stored.RetryAsync(() => subscriber.RunBulkAsync(ReadAndHandleAsync, cancellationToken)).ConfigureAwait(false);
+        var failure = await stored.RetryAsync(() => subscriber.RunPageAsync(ReadAndHandleAsync, cancellationToken)).ConfigureAwait(false);
         if (isOver)
             return false;
         progress.Resend.Advance(page, isAccepted: failure is null);

@@ -44,8 +44,8 @@ internal sealed partial class Subscriber(
     // Limits the batches that are read or handled at a time.
     private readonly SemaphoreSlim _slots = new(options.Concurrency);
 
-    // Limits the pages of resends and the drops that are read or wait for a slot, so that changes find few of them ahead.
-    private readonly SemaphoreSlim _bulkSlots = new(options.Concurrency);
+    // Limit the pages of resends and the drops that wait for a slot, so that changes find few of them ahead.
+    private readonly SemaphoreSlim _pages = new(options.Concurrency), _drops = new(options.Concurrency);
 
     // Failed batches of all tenants since the receiver has accepted one.
     private long _failures;
@@ -76,40 +76,25 @@ internal sealed partial class Subscriber(
     public void Dispose()
     {
         _slots.Dispose();
-        _bulkSlots.Dispose();
+        _pages.Dispose();
+        _drops.Dispose();
     }
 
-    /// <summary>Runs the read and the <see cref="TryHandleAsync"/> of a resend's page, or of a drop. Its waits delay no change.</summary>
-    public async Task<T> RunBulkAsync<T>(Func<Task<T>> work, CancellationToken cancellationToken)
-    {
-        await _bulkSlots.WaitAsync(cancellationToken).ConfigureAwait(false);
-        try
-        {
-            return await work().ConfigureAwait(false);
-        }
-        finally
-        {
-            _bulkSlots.Release();
-        }
-    }
+    /// <summary>Runs the read and the <see cref="TryHandleAsync"/> of a resend's page. It can wait for a quota without a slot.</summary>
+    public Task<T> RunPageAsync<T>(Func<Task<T>> work, CancellationToken cancellationToken) => RunAsync(_pages, work, cancellationToken);
+
+    /// <summary>Runs the <see cref="TryHandleAsync"/> of a drop. Thousands of them can wait at a start.</summary>
+    public Task<T> RunDropAsync<T>(Func<Task<T>> work, CancellationToken cancellationToken) => RunAsync(_drops, work, cancellationToken);
 
     /// <summary>Gives a batch to the handler, unless it has no content. Throws if the read does, and returns the handler's exception.</summary>
     /// <remarks>The read waits for a slot, so waiting tenants hold no records in memory.</remarks>
-    public async Task<(RawBatch Batch, Exception? Failure)> TryHandleAsync(
-        RecordStore store, Func<Task<RawBatch>> read, CancellationToken cancellationToken)
-    {
-        await _slots.WaitAsync(cancellationToken).ConfigureAwait(false);
-        try
+    public Task<(RawBatch Batch, Exception? Failure)> TryHandleAsync(
+        RecordStore store, Func<Task<RawBatch>> read, CancellationToken cancellationToken) => RunAsync(_slots, async () =>
         {
             var batch = await read().ConfigureAwait(false);
             return (batch, batch.HasKeys || batch.DropBelowVersion is not null
                 ? await TryCallHandlerAsync(store, batch, cancellationToken).ConfigureAwait(false) : null);
-        }
-        finally
-        {
-            _slots.Release();
-        }
-    }
+        }, cancellationToken);
 
     /// <summary>Returns the pause after a failed batch. All tenants count together, so that they do not flood a receiver that is away.</summary>
     public TimeSpan CountFailure() => options.PauseAfter(Interlocked.Increment(ref _failures));
@@ -139,6 +124,19 @@ internal sealed partial class Subscriber(
 
     [LoggerMessage(621, LogLevel.Warning, "subscription {name} lags: {reason}")]
     private static partial void LogLag(ILogger logger, string name, string reason);
+
+    private static async Task<T> RunAsync<T>(SemaphoreSlim limit, Func<Task<T>> work, CancellationToken cancellationToken)
+    {
+        await limit.WaitAsync(cancellationToken).ConfigureAwait(false);
+        try
+        {
+            return await work().ConfigureAwait(false);
+        }
+        finally
+        {
+            limit.Release();
+        }
+    }
 
     private async Task<Exception?> TryCallHandlerAsync(RecordStore store, RawBatch batch, CancellationToken cancellationToken)
     {

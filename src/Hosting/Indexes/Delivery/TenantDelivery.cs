@@ -174,7 +174,7 @@ internal sealed class TenantDelivery(Subscriber subscriber, string tenant)
         var version = _highestVersion = Math.Max(_highestVersion + 1, now);
         _progress.NoteBehind(SubscriptionState.DateOf(now));
         var batch = Task.FromResult(new RawBatch([], [], version, version));
-        var (_, failure) = await subscriber.RunBulkAsync(() => subscriber.TryHandleAsync(_store!, () => batch, stop), stop).ConfigureAwait(false);
+        var (_, failure) = await subscriber.RunDropAsync(() => subscriber.TryHandleAsync(_store!, () => batch, stop), stop).ConfigureAwait(false);
         if (failure is not null)
             ExceptionDispatchInfo.Throw(failure);
         _progress.Pauses.Reset();
