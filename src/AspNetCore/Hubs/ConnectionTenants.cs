@@ -1,7 +1,7 @@
-using System.Runtime.CompilerServices;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Http.Features.Authentication;
 using Microsoft.AspNetCore.SignalR;
+using RaftKv.Consensus.Groups;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Requests;
 
@@ -15,52 +15,46 @@ namespace RaftKv.AspNetCore.Hubs;
 internal sealed class ConnectionTenants(IServiceProvider services, IUserIdProvider users, IHttpContextAccessor? accessor = null)
     : IUserIdProvider, IServiceScopeFactory
 {
-    private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(1);
+    private const long LookupInterval = 5 * TimeSpan.MillisecondsPerSecond;
 
-    private readonly AsyncLocal<StrongBox<CurrentTenant?>> _tenant = new();
+    private readonly AsyncLocal<Running> _running = new();
     private readonly IServiceScopeFactory _scopes = services.GetRequiredService<IServiceScopeFactory>();
     private readonly bool _hasResolver = TenantScope.HasResolver(services);
 
-    /// <summary>Call it in the asynchronous method that runs the connection.</summary>
-    public void BeginConnection() => _tenant.Value = new();
+    /// <summary>Call it in the asynchronous method that runs the connection, with a token that fires at the end of that method.</summary>
+    public void BeginConnection(CancellationToken ended) => _running.Value = new(ended);
 
     public string? GetUserId(HubConnectionContext connection)
     {
         if (_hasResolver)
-            _ = ResolveAsync(connection, _tenant.Value!);
+            _ = ResolveAsync(connection, _running.Value!);
         return users.GetUserId(connection);
     }
 
     /// <summary>Without a tenant, the scope asks the resolver itself. So only a hub that needs a tenant gets the resolver's exception.</summary>
-    public IServiceScope CreateScope() => _tenant.Value?.Value is { } tenant ? TenantScope.Create(services, tenant) : _scopes.CreateScope();
+    public IServiceScope CreateScope() => _running.Value?.Tenant is { } tenant ? TenantScope.Create(services, tenant) : _scopes.CreateScope();
 
     /// <summary>The connection's groups have the tenant's name, so it would get the messages of a later customer with that name.</summary>
-    private static async Task CloseAtDropAsync(HubConnectionContext connection, TenantClient tenant)
+    private static async Task CloseAtDropAsync(HubConnectionContext connection, TenantClient tenant, CancellationToken ended)
     {
-        var closed = connection.ConnectionAborted;
-        while (!await TryFindAsync())
-            await tenant.Clock.DelayAsync(RetryPause, closed);
-        using var ended = CancellationTokenSource.CreateLinkedTokenSource(closed, tenant.Dropped);
-        await Task.Delay(Timeout.Infinite, ended.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (!closed.IsCancellationRequested)
-            connection.Abort();
-
-        async Task<bool> TryFindAsync()
+        while (!tenant.Dropped.IsCancellationRequested
+            && await tenant.WaitForRoutesAsync(tenant.Keys.Layout, ended) is not { Kind: RefusalKind.NoTenant })
         {
-            try
-            {
-                await tenant.FindPinnedIdAsync(closed);
-                return true;
-            }
-            catch (UnavailableException)
-            {
-                return false;
-            }
+            // Only a node hears of a drop. Other look-ups of all connections come at the same moments, so that they share their reads.
+            var pause = tenant.Dropped.CanBeCanceled && !tenant.Context.IsRemote
+                ? TimeSpan.FromDays(1) : TimeSpan.FromMilliseconds(LookupInterval - (tenant.WallNow % LookupInterval));
+            using var either = CancellationTokenSource.CreateLinkedTokenSource(ended, tenant.Dropped);
+            await tenant.Clock.DelayAsync(pause, either.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            ended.ThrowIfCancellationRequested();
         }
+
+        // For an anonymous user, the resolver can name a tenant that has never existed.
+        if (tenant.Dropped.IsCancellationRequested || connection.User.Identities.Any(static identity => identity.IsAuthenticated))
+            connection.Abort();
     }
 
     /// <summary>Sets the tenant before it returns. Only the disposal of the resolver's services can come later.</summary>
-    private async Task ResolveAsync(HubConnectionContext connection, StrongBox<CurrentTenant?> tenant)
+    private async Task ResolveAsync(HubConnectionContext connection, Running running)
     {
         // With long polling, the request that began the connection has ended. The accessor keeps the substitute only within this method.
         if (accessor is not null && connection.GetHttpContext() is { } http && (accessor.HttpContext != http || http.User != connection.User))
@@ -73,12 +67,19 @@ internal sealed class ConnectionTenants(IServiceProvider services, IUserIdProvid
         try
         {
             await using (var scope = _scopes.CreateAsyncScope())
-                tenant.Value = scope.ServiceProvider.GetRequiredService<CurrentTenant>();
-            await CloseAtDropAsync(connection, tenant.Value.Tenant.Client);
+                running.Tenant = scope.ServiceProvider.GetRequiredService<CurrentTenant>();
+            await CloseAtDropAsync(connection, running.Tenant.Tenant.Client, running.Ended);
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {
             // The connection may be anonymous or closed, and its hub may need no tenant. See CreateScope.
         }
+    }
+
+    private sealed class Running(CancellationToken ended)
+    {
+        public CancellationToken Ended => ended;
+
+        public CurrentTenant? Tenant { get; set; }
     }
 }

@@ -19,7 +19,16 @@ internal sealed class TenantConnectionHandler<
 {
     public override async Task OnConnectedAsync(ConnectionContext connection)
     {
-        tenants.BeginConnection();
-        await base.OnConnectedAsync(connection);
+        // SignalR does not abort a connection whose hub throws at its start.
+        using var ended = new CancellationTokenSource();
+        tenants.BeginConnection(ended.Token);
+        try
+        {
+            await base.OnConnectedAsync(connection);
+        }
+        finally
+        {
+            await ended.CancelAsync();
+        }
     }
 }

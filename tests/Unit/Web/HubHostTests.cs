@@ -59,20 +59,45 @@ public sealed class HubHostTests
         Assert.Contains(nameof(UnknownTenantException), await socket.InvokeAsync(nameof(Lobby.Name)), StringComparison.Ordinal);
     }
 
-    [Fact]
-    public async Task The_drop_of_a_tenant_at_another_node_closes_only_its_connections()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task The_drop_of_a_tenant_at_another_node_closes_only_its_connections(bool isClient)
     {
         await using var cluster = await PatientCluster.StartAsync(2);
         var tenants = cluster.Nodes[1].Node.Tenants;
         foreach (var name in new[] { "a", "b" })
             await (await tenants.CreateAsync(name)).PutAsync("price", name);
-        await using var app = await StartAsync(services => services.AddRaftKv(cluster.Nodes[0]));
+        await using var app = await StartAsync(
+            services => _ = isClient ? services.AddRaftKvClient(cluster.CreateClient()) : services.AddRaftKv(cluster.Nodes[0]), !isClient);
         using var first = await ConnectAsync(app, "prices", "a", HttpTransportType.WebSockets);
         using var second = await ConnectAsync(app, "prices", "b", HttpTransportType.WebSockets);
         Assert.Equal("a", await first.InvokeAsync(nameof(Prices.Read)));
         await tenants.DropAsync("a");
         Assert.Equal(7, (int?)(await first.ReadAsync())["type"]);
         Assert.Equal("b", await second.InvokeAsync(nameof(Prices.Read)));
+        using var late = await ConnectAsync(app, "lobby", "a", HttpTransportType.WebSockets);
+        Assert.Equal(7, (int?)(await late.ReadAsync())["type"]);
+    }
+
+    [Fact]
+    public async Task A_connection_that_its_hub_refuses_does_not_stay_in_memory()
+    {
+        await using var cluster = await PatientCluster.StartAsync();
+        await cluster.Nodes[0].Node.Tenants.CreateAsync("a");
+        var users = new List<WeakReference>();
+        await using var app = await StartAsync(services => services.AddRaftKv(cluster.Nodes[0]).AddSingleton(users));
+        for (var i = 0; i < 10; i++)
+        {
+            using var socket = await ConnectAsync(app, "closed", "a", HttpTransportType.WebSockets);
+            Assert.Equal(7, (int?)(await socket.ReadAsync())["type"]);
+        }
+
+        await Wait.UntilAsync(() =>
+        {
+            GC.Collect();
+            return users.Count(user => user.IsAlive) < 5;
+        });
     }
 
     [Fact]
@@ -83,6 +108,7 @@ public sealed class HubHostTests
         var refusal = await Assert.ThrowsAsync<InvalidOperationException>(() => StartAsync(services => services.AddRaftKvClient(client)));
         Assert.Contains("client without data", refusal.Message, StringComparison.Ordinal);
 
+        await client.Tenants.CreateAsync("a");
         await using var app = await StartAsync(services => services.AddRaftKvClient(client), hasBackplane: false);
         using var socket = await ConnectAsync(app, "lobby", "a", HttpTransportType.LongPolling);
         Assert.Equal("a", await socket.InvokeAsync(nameof(Lobby.Name)));
@@ -154,6 +180,7 @@ public sealed class HubHostTests
         });
         app.MapHub<Prices>("/prices");
         app.MapHub<Lobby>("/lobby");
+        app.MapHub<Closed>("/closed");
         await app.StartAsync();
         return app;
     }
@@ -171,6 +198,15 @@ public sealed class HubHostTests
     public sealed class Prices(CurrentTenant customer) : Hub
     {
         public async Task<string?> Read() => (await customer.Tenant.GetAsync("price"))?.Text;
+    }
+
+    public sealed class Closed(IServiceProvider services) : Hub
+    {
+        public override Task OnConnectedAsync()
+        {
+            services.GetRequiredService<List<WeakReference>>().Add(new(Context.User));
+            throw new HubException("closed");
+        }
     }
 
     public sealed class Lobby : Hub
