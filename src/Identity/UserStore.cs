@@ -88,6 +88,13 @@ internal sealed partial class UserStore<TUser, TRole>(Tenant tenant, IdentityErr
 
     protected override void SetStamp(TUser item, string? stamp) => item.ConcurrencyStamp = stamp;
 
+    /// <summary>An application can give the first user of each customer the same id and stamp.</summary>
+    protected override void Complete(TUser item, TUser? stored)
+    {
+        if (Customer is not null && stored is null)
+            item.SecurityStamp = TenantStamps.Renew(null, $"{Guid.NewGuid():N}");
+    }
+
     protected override IdentityError? DescribeDuplicate(TUser item, string index) => index switch
     {
         IndexNames.Name => Errors.DuplicateUserName(item.UserName!),

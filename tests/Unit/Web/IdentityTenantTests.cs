@@ -202,6 +202,9 @@ public sealed class IdentityTenantTests
         var users = site.UsersOf("acme");
         await Succeeds(users.UpdateSecurityStampAsync((await users.FindByIdAsync("ada"))!));
         Assert.Equal(200, (await site.SendAsync("/acme/private", null, login)).Status);
+        backup.Position = 0;
+        await node.RestoreAsync(backup, new() { Tenants = ["acme"], Replace = true });
+        Assert.Equal(200, (await site.SendAsync("/acme/private", null, login)).Status);
         await node.Tenants.DropAsync("acme");
         backup.Position = 0;
         await node.RestoreAsync(backup, new() { Tenants = ["acme"] });
@@ -214,7 +217,7 @@ public sealed class IdentityTenantTests
         Assert.Equal(403, answer.Status);
         Assert.Equal(isCookie, answer.Headers.SetCookie.Count > 0);
 
-        await Succeeds(site.UsersOf("acme").CreateAsync(Named("ada"), Password));
+        await Succeeds(site.UsersOf("acme").CreateAsync(Seeded(), Password));
         Assert.Equal(403, (await site.SendAsync("/acme/private", null, login)).Status);
         Assert.Equal(200, (await site.SendAsync("/acme/private", null, await site.BearerAsync("acme"))).Status);
     }
@@ -241,6 +244,8 @@ public sealed class IdentityTenantTests
         Assert.Equal("nobody at acme", await site.WhoAsync("/acme", cookie));
     }
 
+    private static TestUser Seeded() => new() { Id = "ada", UserName = "ada", Email = "ada@example.com", SecurityStamp = "seed" };
+
     private static (string, string) CookiesOf(MemoryService.Answer answer)
     {
         Assert.NotEmpty(answer.Headers.SetCookie.ToArray());
@@ -257,7 +262,7 @@ public sealed class IdentityTenantTests
             var site = new Site(cluster, await MemoryService.StartAsync(cluster.Nodes[0], Configure, Map), time);
             var node = cluster.Nodes[0].Node;
             await node.Tenants.CreateAsync("acme");
-            await Succeeds(site.UsersOf("acme").CreateAsync(Named("ada", "ada@example.com"), Password));
+            await Succeeds(site.UsersOf("acme").CreateAsync(Seeded(), Password));
             using var backup = new MemoryStream();
             await node.BackupAsync(backup, new() { Tenants = ["acme"] });
             backup.Position = 0;
