@@ -1,7 +1,7 @@
 # From the root of the repository: docker build -f deploy/Dockerfile -t raftkv .
 # With --build-arg, the base images can be those of a mirror.
-ARG SDK_IMAGE=mcr.microsoft.com/dotnet/sdk:10.0
-ARG RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet:10.0-noble-chiseled
+ARG SDK_IMAGE=mcr.microsoft.com/dotnet/sdk:11.0
+ARG RUNTIME_IMAGE=mcr.microsoft.com/dotnet/aspnet:11.0-resolute-chiseled
 
 FROM $SDK_IMAGE AS build
 WORKDIR /source

@@ -66,7 +66,7 @@ jobs:
           global-json-file: global.json
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       # The scripts install MinIO and actionlint with micromamba, and Azurite with npm.
       - uses: mamba-org/setup-micromamba@v2
         with:
@@ -108,7 +108,7 @@ jobs:
           global-json-file: global.json
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

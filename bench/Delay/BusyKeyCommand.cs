@@ -21,7 +21,7 @@ public static class BusyKeyCommand
         {
             if (parsed.GetValue(roundTrip) is < 0 or > Delays.Longest || parsed.GetValue(seconds) < 1)
             {
-                await Console.Error.WriteLineAsync($"--round-trip must be from 0 to {Delays.Longest}, and --seconds above 0");
+                await Console.Error.WriteLineAsync($"--round-trip must be from 0 to {Delays.Longest}, and --seconds above 0", cancellation);
                 return 1;
             }
 

@@ -49,7 +49,7 @@ public static class DelayCommand
                 }
             }
 
-            await Console.Error.WriteLineAsync(problem);
+            await Console.Error.WriteLineAsync(problem, cancellation);
             return 1;
         });
         return command;
@@ -89,7 +89,7 @@ public static class DelayCommand
             catch (Exception e) when (!cancellation.IsCancellationRequested
                 && e is InvalidOperationException or TimeoutException or TaskCanceledException or HttpRequestException or SocketException)
             {
-                await Console.Error.WriteLineAsync($"{name} at {delays}: {e.Message} (logs are left in {directory})");
+                await Console.Error.WriteLineAsync($"{name} at {delays}: {e.Message} (logs are left in {directory})", cancellation);
                 hasFailed = true;
                 return null;
             }

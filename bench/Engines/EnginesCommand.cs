@@ -95,7 +95,8 @@ public static class EnginesCommand
                 // The order alternates, so that one engine's delayed disk writes do not always reach the same neighbour.
                 foreach (var (name, program) in round % 2 == 1 ? engines : Enumerable.Reverse(engines))
                 {
-                    await Console.Error.WriteLineAsync($"{(int)clock.Elapsed.TotalSeconds} s: {EnginesReport.SizeText(keys)}, round {round}, {name}");
+                    await Console.Error.WriteLineAsync(
+                        $"{(int)clock.Elapsed.TotalSeconds} s: {EnginesReport.SizeText(keys)}, round {round}, {name}", cancellation);
                     var run = CreateRound(name, program, keys);
                     if (round <= rounds)
                         await run.RunInKeyOrderAsync();
@@ -109,7 +110,7 @@ public static class EnginesCommand
 
         if (parsed.GetValue(FootprintKeys) is > 0 and var footprintKeys)
         {
-            await Console.Error.WriteLineAsync($"{(int)clock.Elapsed.TotalSeconds} s: footprint");
+            await Console.Error.WriteLineAsync($"{(int)clock.Elapsed.TotalSeconds} s: footprint", cancellation);
             using var footprint = new FootprintRun(footprintKeys, CreateRound, cancellation);
             await footprint.RunAsync(engines, results);
             Save(results, parsed.GetValue(Output));

@@ -6,7 +6,7 @@ namespace RaftKv.Bench.Engines;
 /// <summary>Copies the worker program, with the assemblies of another build of RaftKv.</summary>
 internal static class WorkerCopy
 {
-    private const string Framework = "net10.0", MainAssembly = "RaftKv.Hosting.dll";
+    private const string Framework = "net11.0", MainAssembly = "RaftKv.Hosting.dll";
 
     /// <summary>Returns the path of the copy, which lacks the peers' native libraries.</summary>
     /// <param name="worker">The published worker.</param>

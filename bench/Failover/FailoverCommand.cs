@@ -42,7 +42,7 @@ public static class FailoverCommand
         {
             if (parsed.GetValue(runs) < 1 || parsed.GetValue(connections) < 1)
             {
-                await Console.Error.WriteLineAsync("--runs and --connections must be above 0");
+                await Console.Error.WriteLineAsync("--runs and --connections must be above 0", cancellation);
                 return 1;
             }
 

@@ -28,7 +28,8 @@ public static class ElementsCommand
             var (chosen, few, many) = (parsed.GetValue(types)!.Split(','), parsed.GetValue(from), parsed.GetValue(to));
             if (few < 1 || many <= few || chosen.Except(Types).Any())
             {
-                await Console.Error.WriteLineAsync($"--from must be at least 1, --to must be greater, and --types are {string.Join(',', Types)}");
+                await Console.Error.WriteLineAsync(
+                    $"--from must be at least 1, --to must be greater, and --types are {string.Join(',', Types)}", cancellation);
                 return 2;
             }
 
@@ -40,7 +41,7 @@ public static class ElementsCommand
             }
             catch (Exception e) when (e is IOException or InvalidDataException or InvalidOperationException or SocketException or TimeoutException)
             {
-                await Console.Error.WriteLineAsync($"failed: {e.Message}");
+                await Console.Error.WriteLineAsync($"failed: {e.Message}", cancellation);
                 return 1;
             }
         });

@@ -17,7 +17,7 @@ public static class MemoryCommand
         {
             if (parsed.GetValue(writes) < 1 || parsed.GetValue(container) < 1)
             {
-                await Console.Error.WriteLineAsync("--writes and --container must be at least 1");
+                await Console.Error.WriteLineAsync("--writes and --container must be at least 1", cancellation);
                 return 2;
             }
 
@@ -29,9 +29,10 @@ public static class MemoryCommand
             }
             catch (Exception e) when (e is IOException or InvalidDataException or InvalidOperationException or SocketException or TimeoutException)
             {
-                await Console.Error.WriteLineAsync($"failed: {e.Message}");
+                await Console.Error.WriteLineAsync($"failed: {e.Message}", cancellation);
                 foreach (var log in Directory.EnumerateFiles(directory, "n1.log", SearchOption.AllDirectories))
-                    await Console.Error.WriteLineAsync(string.Join('\n', (await File.ReadAllLinesAsync(log, cancellation)).TakeLast(20)));
+                    await Console.Error.WriteLineAsync(
+                        string.Join('\n', (await File.ReadAllLinesAsync(log, cancellation)).TakeLast(20)), cancellation);
                 return 1;
             }
             finally

@@ -71,7 +71,7 @@ public static class PipelineCommand
         List<(Target Target, PipelineLoad Load, double Rate)> results = [];
         for (var round = 1 - warmUp; round <= rounds; round++)
         {
-            await Console.Error.WriteLineAsync(round <= 0 ? "warm-up" : $"round {round} of {rounds}");
+            await Console.Error.WriteLineAsync(round <= 0 ? "warm-up" : $"round {round} of {rounds}", cancellation);
             foreach (var (load, target) in loads.SelectMany(load => targets.Select(target => (load, target))))
             {
                 var rate = await load.MeasureAsync(await target.FindAsync(), duration, cancellation);

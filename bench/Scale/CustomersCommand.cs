@@ -25,7 +25,7 @@ public static class CustomersCommand
         {
             if (parsed.GetValue(tenants) < Steps || parsed.GetValue(idle) < 1)
             {
-                await Console.Error.WriteLineAsync($"--tenants must be at least {Steps}, and --idle at least 1");
+                await Console.Error.WriteLineAsync($"--tenants must be at least {Steps}, and --idle at least 1", cancellation);
                 return 1;
             }
 

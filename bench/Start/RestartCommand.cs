@@ -34,7 +34,8 @@ public static class RestartCommand
             var pace = parsed.GetValue(rate);
             if (count < 1 || parsed.GetValue(nodes) < 1 || parsed.GetValue(rounds) < 1 || further < 0 || valueBytes < 0 || pace < 0)
             {
-                await Console.Error.WriteLineAsync("--keys, --nodes and --rounds must be above 0, and --overwrites, --size and --rate at least 0");
+                await Console.Error.WriteLineAsync(
+                    "--keys, --nodes and --rounds must be above 0, and --overwrites, --size and --rate at least 0", cancellation);
                 return 1;
             }
 

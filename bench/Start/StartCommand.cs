@@ -29,7 +29,7 @@ public static class StartCommand
                 .Select(word => int.TryParse(word, CultureInfo.InvariantCulture, out var age) ? age : 0).Distinct().Order()];
             if (ages[0] < 1 || parsed.GetValue(rounds) < 1)
             {
-                await Console.Error.WriteLineAsync("--seconds and --rounds must be whole numbers above 0");
+                await Console.Error.WriteLineAsync("--seconds and --rounds must be whole numbers above 0", cancellation);
                 return 1;
             }
 

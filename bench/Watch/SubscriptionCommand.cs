@@ -34,7 +34,7 @@ public static partial class SubscriptionCommand
         {
             if (new[] { nodes, writers, records, partitions, rounds }.Any(option => parsed.GetValue(option) < 1) || parsed.GetValue(seconds) <= 0)
             {
-                await Console.Error.WriteLineAsync("all numbers must be above 0");
+                await Console.Error.WriteLineAsync("all numbers must be above 0", cancellation);
                 return 1;
             }
 

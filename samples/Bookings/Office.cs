@@ -100,7 +100,7 @@ internal sealed class Office(Tenant tenant)
     public async Task RemindAsync(Booking booking, CancellationToken stop)
     {
         if (await _members.GetAsync(booking.Member, cancellationToken: stop) is { } member)
-            await Console.Error.WriteLineAsync($"Mail to {member.Value.Email}: the room {booking.Room} is yours at {booking.Start:u}");
+            await Console.Error.WriteLineAsync($"Mail to {member.Value.Email}: the room {booking.Room} is yours at {booking.Start:u}", stop);
     }
 
     private static IResult Invalid(string reason) => Results.Problem(reason, statusCode: StatusCodes.Status400BadRequest);

@@ -11,7 +11,8 @@ namespace RaftKv.Identity;
 /// Invariant: no write gives a user the name, login or passkey of another, nor the address if that must be unique (<c>IdentityRaceTests</c>).
 /// Invariant: a value that several users have leads to none of them, and keeps none from an update (<c>IdentityDuplicateTests</c>).
 /// </remarks>
-internal sealed partial class UserStore<TUser, TRole>(Tenant tenant, IdentityErrorDescriber errors, IdentityOptions options, UnstoredFailures failures)
+internal sealed partial class UserStore<TUser, TRole>(
+    Tenant tenant, IdentityErrorDescriber errors, IdentityOptions options, UnstoredFailures failures)
     : IdentityRecords<TUser>(tenant, errors), IUserEmailStore<TUser>, IUserLoginStore<TUser>, IUserClaimStore<TUser>, IUserRoleStore<TUser>,
         IUserPasskeyStore<TUser>
     where TUser : RaftKvUser

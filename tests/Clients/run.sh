@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs unchanged Redis clients against three nodes. Each client program has a connection to n1 and one to n3, and works in three steps: with all
 # nodes, after the leader n3 was killed, and after its restart. Between the steps it pushes its name to the list "waiting" and blocks in a pop.
-# Needs Node.js 20, redis-cli, redis-benchmark, and micromamba or Python with venv. The client libraries go into a temporary folder.
+# Needs Node.js 26, redis-cli, redis-benchmark, and micromamba or Python with venv. The client libraries go into a temporary folder.
 #   RAFTKV_SERVER   the program to test; it is built if this is not set
 #   RAFTKV_PORT     the first of nine ports on 127.0.0.1; defaults to 11600
 set -euo pipefail

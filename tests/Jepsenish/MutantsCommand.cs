@@ -71,12 +71,13 @@ internal static class MutantsCommand
             {
                 if (count < 1)
                 {
-                    await Console.Error.WriteLineAsync($"--sample {count}: the minimum is 1");
+                    await Console.Error.WriteLineAsync($"--sample {count}: the minimum is 1", cancellation);
                     return Unknown;
                 }
 
                 mutants = Catalogue.Sample(mutants, count, parsed.GetValue(draw));
-                await Console.Error.WriteLineAsync($"draw {parsed.GetValue(draw)}: --only {string.Join(',', mutants.Select(m => m.Number))}");
+                await Console.Error.WriteLineAsync(
+                    $"draw {parsed.GetValue(draw)}: --only {string.Join(',', mutants.Select(m => m.Number))}", cancellation);
             }
 
             Suite[] suites = [.. Suites.Where(s => name == "all" || s.Name == name)];

@@ -1,9 +1,7 @@
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Http.Features.Authentication;
 using Microsoft.AspNetCore.SignalR;
-using RaftKv.Consensus.Groups;
 using RaftKv.Hosting;
-using RaftKv.Hosting.Requests;
 
 namespace RaftKv.AspNetCore.Hubs;
 
@@ -15,8 +13,6 @@ namespace RaftKv.AspNetCore.Hubs;
 internal sealed class ConnectionTenants(IServiceProvider services, IUserIdProvider users, IHttpContextAccessor? accessor = null)
     : IUserIdProvider, IServiceScopeFactory
 {
-    private const long LookupInterval = 5 * TimeSpan.MillisecondsPerSecond;
-
     private readonly AsyncLocal<Running> _running = new();
     private readonly IServiceScopeFactory _scopes = services.GetRequiredService<IServiceScopeFactory>();
     private readonly bool _hasResolver = TenantScope.HasResolver(services);
@@ -34,25 +30,6 @@ internal sealed class ConnectionTenants(IServiceProvider services, IUserIdProvid
     /// <summary>Without a tenant, the scope asks the resolver itself. So only a hub that needs a tenant gets the resolver's exception.</summary>
     public IServiceScope CreateScope() => _running.Value?.Tenant is { } tenant ? TenantScope.Create(services, tenant) : _scopes.CreateScope();
 
-    /// <summary>The connection's groups have the tenant's name, so it would get the messages of a later customer with that name.</summary>
-    private static async Task CloseAtDropAsync(HubConnectionContext connection, TenantClient tenant, CancellationToken ended)
-    {
-        while (!tenant.Dropped.IsCancellationRequested
-            && await tenant.WaitForRoutesAsync(tenant.Keys.Layout, ended) is not { Kind: RefusalKind.NoTenant })
-        {
-            // Only a node hears of a drop. Other look-ups of all connections come at the same moments, so that they share their reads.
-            var pause = tenant.Dropped.CanBeCanceled && !tenant.Context.IsRemote
-                ? TimeSpan.FromDays(1) : TimeSpan.FromMilliseconds(LookupInterval - (tenant.WallNow % LookupInterval));
-            using var either = CancellationTokenSource.CreateLinkedTokenSource(ended, tenant.Dropped);
-            await tenant.Clock.DelayAsync(pause, either.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            ended.ThrowIfCancellationRequested();
-        }
-
-        // For an anonymous user, the resolver can name a tenant that has never existed.
-        if (tenant.Dropped.IsCancellationRequested || connection.User.Identities.Any(static identity => identity.IsAuthenticated))
-            connection.Abort();
-    }
-
     /// <summary>Sets the tenant before it returns. Only the disposal of the resolver's services can come later.</summary>
     private async Task ResolveAsync(HubConnectionContext connection, Running running)
     {
@@ -68,7 +45,10 @@ internal sealed class ConnectionTenants(IServiceProvider services, IUserIdProvid
         {
             await using (var scope = _scopes.CreateAsyncScope())
                 running.Tenant = scope.ServiceProvider.GetRequiredService<CurrentTenant>();
-            await CloseAtDropAsync(connection, running.Tenant.Tenant.Client, running.Ended);
+            // The connection's groups have the tenant's name, so it would get the messages of a later customer with that name.
+            // For an anonymous user, the resolver can name a tenant that has never existed.
+            if (await TenantEnd.WaitAsync(running.Tenant, running.Ended) || connection.User.Identities.Any(static each => each.IsAuthenticated))
+                connection.Abort();
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {

@@ -233,7 +233,7 @@ internal sealed partial class Peer : IAsyncDisposable
         // The peer closes the connection after it has read the frame. If this node closed first, with an unread
         // keep-alive, the reset could discard the frame.
         if (saidClosing)
-            await Task.WhenAny(chain, Task.Delay(ClosingTime));
+            await chain.WaitAsync(ClosingTime).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         lock (_gate)
             _latest?.Close(Stopping);
         await _dialling;

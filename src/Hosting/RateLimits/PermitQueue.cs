@@ -55,7 +55,7 @@ internal sealed class PermitQueue(int limit, TimeProvider time, Func<int> countA
 
     /// <summary>Ends early if the oldest call is cancelled, because the next one may need fewer permits.</summary>
     private async Task PauseAsync(Call oldest, TimeSpan wait) =>
-        await Task.WhenAny(oldest.Task, Task.Delay(wait < MaxPause ? wait : MaxPause, time)).ConfigureAwait(false);
+        await ((Task)oldest.Task).WaitAsync(wait < MaxPause ? wait : MaxPause, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     private async Task ServeAsync(Task firstPause)
     {

@@ -87,6 +87,8 @@ internal readonly record struct HostPort(string Host, int Port)
         var parsed = new HostPort(host.StartsWith('[') ? host[1..^1] : host, port);
         if (parsed.IsWildcard && use is AddressUse.Advertise or AddressUse.AdvertiseAlone or AddressUse.Ask)
             return Fail(out problem, $"{Show(text)} is a wildcard, to which nothing can connect; use a name or an address of the machine");
+        if (use == AddressUse.Ask && host.IndexOf('%', StringComparison.Ordinal) is > 0 and var zone && host.AsSpan(zone).Contains(':'))
+            return Fail(out problem, $"the zone of {Show(text)} has a colon, which a URL cannot have; use the number of the interface");
         (address, problem) = (parsed, "");
         return true;
     }

@@ -11,7 +11,7 @@ internal static class GuestPrograms
 
     /// <summary>A web project with the guide's settings for the garbage collector.</summary>
     private const string RuntimeSettings = """
-        { "runtimeOptions": { "framework": { "name": "Microsoft.AspNetCore.App", "version": "10.0.0" },
+        { "runtimeOptions": { "framework": { "name": "Microsoft.AspNetCore.App", "version": "11.0.0" },
           "configProperties": { "System.GC.Server": true, "System.GC.HeapCount": 1, "System.GC.Gen0MaxBudget": 16777216 } } }
         """;
 

@@ -44,11 +44,11 @@ internal static class CapturedTasks
         for (var work = newest; work is not null; work = s_pop())
             taken.Push(work);
         foreach (var work in taken)
-            post(work is Task task ? () => ExecuteFromThreadPool(task, Thread.CurrentThread) : ((IThreadPoolWorkItem)work).Execute);
+            post(work is Task task ? () => ExecuteDirectly(task, Thread.CurrentThread) : ((IThreadPoolWorkItem)work).Execute);
     }
 
     [UnsafeAccessor(UnsafeAccessorKind.Method)]
-    private static extern void ExecuteFromThreadPool(Task task, Thread thread);
+    private static extern void ExecuteDirectly(Task task, Thread thread);
 
     private static T Find<T>(Type type, string name) => type.GetMember(name, Any).OfType<T>().FirstOrDefault()
         ?? throw new MissingMemberException($".NET {Environment.Version} has no {type.Name}.{name}: adapt {nameof(CapturedTasks)} to it.");

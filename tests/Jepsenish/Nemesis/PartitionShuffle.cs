@@ -30,7 +30,7 @@ internal sealed class PartitionShuffle(RealCluster cluster, Random random) : IDi
                 // The tenant may exist from an earlier attempt whose answer was lost.
                 await AskAsync(HttpMethod.Put, $"/v1/tenants/{Tenant}", $"{{\"partitions\":{Partitions}}}");
                 token = await AskAsync(HttpMethod.Post, $"/v1/tenants/{Tenant}/tokens") is { } answer
-                    ? JsonDocument.Parse(answer).RootElement.GetProperty("token").GetString() : null;
+                    ? JsonElement.Parse(answer).GetProperty("token").GetString() : null;
                 return token is not null;
             },
             CreationTime);
@@ -43,7 +43,7 @@ internal sealed class PartitionShuffle(RealCluster cluster, Random random) : IDi
     {
         using var http = new HttpClient();
         using var answer = await http.PostAsync(new Uri($"http://127.0.0.1:{node.HttpPort}/v1/tenants/{tenant}/tokens"), null);
-        return new Login(tenant, JsonDocument.Parse(await answer.Content.ReadAsStringAsync()).RootElement.GetProperty("token").GetString()!);
+        return new Login(tenant, JsonElement.Parse(await answer.Content.ReadAsStringAsync()).GetProperty("token").GetString()!);
     }
 
     /// <summary>Moves partitions and changes the groups until cancelled.</summary>
@@ -83,7 +83,7 @@ internal sealed class PartitionShuffle(RealCluster cluster, Random random) : IDi
         string? answer;
         while ((answer = await AskAsync(HttpMethod.Get, "/v1/cluster")) is null)
             await RealTime.Pass(TimeSpan.FromMilliseconds(100));
-        return [.. JsonDocument.Parse(answer).RootElement.GetProperty("groups").EnumerateArray().Select(g => g.GetProperty("id").GetUInt32())];
+        return [.. JsonElement.Parse(answer).GetProperty("groups").EnumerateArray().Select(g => g.GetProperty("id").GetUInt32())];
     }
 
     /// <summary>Sends a request to a random node. Returns null if it fails.</summary>

@@ -102,9 +102,9 @@ public sealed class OutsideProjectTests(Packages packages)
         {
             Assert.Equal(
                 [
-                    "lib/net10.0/RaftKv.Consensus.dll", "lib/net10.0/RaftKv.Engine.dll", "lib/net10.0/RaftKv.Hosting.dll",
-                    "ref/net10.0/RaftKv.Consensus.dll", "ref/net10.0/RaftKv.Consensus.xml",
-                    "ref/net10.0/RaftKv.Hosting.dll", "ref/net10.0/RaftKv.Hosting.xml",
+                    "lib/net11.0/RaftKv.Consensus.dll", "lib/net11.0/RaftKv.Engine.dll", "lib/net11.0/RaftKv.Hosting.dll",
+                    "ref/net11.0/RaftKv.Consensus.dll", "ref/net11.0/RaftKv.Consensus.xml",
+                    "ref/net11.0/RaftKv.Hosting.dll", "ref/net11.0/RaftKv.Hosting.xml",
                 ],
                 files.Where(f => f.StartsWith("lib/", StringComparison.Ordinal) || f.StartsWith("ref/", StringComparison.Ordinal))
                     .Order(StringComparer.Ordinal));
@@ -139,17 +139,14 @@ public sealed class OutsideProjectTests(Packages packages)
             <Project Sdk="Microsoft.NET.Sdk">
               <PropertyGroup>
                 <OutputType>Exe</OutputType>
-                <TargetFramework>net10.0</TargetFramework>
+                <TargetFramework>net11.0</TargetFramework>
                 <ImplicitUsings>enable</ImplicitUsings>
                 <TreatWarningsAsErrors>true</TreatWarningsAsErrors>
-                <!-- RaftKv.Redis brings ASP.NET Core, which makes the older package needless. -->
-                <NoWarn>$(NoWarn);NU1510</NoWarn>
                 <OutputPath>out</OutputPath>
                 <AppendTargetFrameworkToOutputPath>false</AppendTargetFrameworkToOutputPath>
               </PropertyGroup>
               <ItemGroup>
                 {reference}
-                <PackageReference Include="Microsoft.Extensions.Logging.Abstractions" Version="10.0.7" />
               </ItemGroup>
             </Project>
             """);

@@ -21,7 +21,7 @@ public sealed class PrecompiledPackageTests(Packages packages)
         Skip.If(IsCompilerMissing(), "the ReadyToRun compiler could not be restored");
         await File.WriteAllTextAsync(Path.Combine(_directory, "start.csproj"), $"""
             <Project Sdk="Microsoft.NET.Sdk">
-              <PropertyGroup><OutputType>Exe</OutputType><TargetFramework>net10.0</TargetFramework></PropertyGroup>
+              <PropertyGroup><OutputType>Exe</OutputType><TargetFramework>net11.0</TargetFramework></PropertyGroup>
               <ItemGroup><PackageReference Include="RaftKv" Version="[{packages.Version}]" /></ItemGroup>
             </Project>
             """);
@@ -54,7 +54,7 @@ public sealed class PrecompiledPackageTests(Packages packages)
             _directory, "-warnaserror", $"-p:NuspecOutputPath={_directory}", $"-p:RestoreSources={empty}", "-p:PrecompileFor=linux-musl-arm");
         Assert.Contains(packed.Lines, line => line.Contains("without precompiled code for linux-musl-arm", StringComparison.Ordinal));
         await using var package = await ZipFile.OpenReadAsync(Assert.Single(Directory.GetFiles(_directory, "*.nupkg")));
-        Assert.NotNull(package.GetEntry("lib/net10.0/RaftKv.Hosting.dll"));
+        Assert.NotNull(package.GetEntry("lib/net11.0/RaftKv.Hosting.dll"));
         Assert.DoesNotContain(package.Entries, entry => entry.FullName.StartsWith("runtimes/", StringComparison.Ordinal));
     }
 

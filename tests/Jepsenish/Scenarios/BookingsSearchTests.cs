@@ -64,7 +64,7 @@ public sealed class BookingsSearchTests(ITestOutputHelper output) : IDisposable
 
     public void Dispose() => _cluster.Dispose();
 
-    private static JsonTypeInfo<Member> MemberType => (JsonTypeInfo<Member>)JsonSerializerOptions.Web.GetTypeInfo(typeof(Member));
+    private static JsonTypeInfo<Member> MemberType => JsonSerializerOptions.Web.GetTypeInfo<Member>();
 
     private static Member Named(string id, string name) => new(name, $"{id}@example.com", [$"team{name.Length}"]);
 

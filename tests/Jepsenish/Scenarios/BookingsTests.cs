@@ -76,7 +76,7 @@ public sealed class BookingsTests(ITestOutputHelper output) : IDisposable
 
     public void Dispose() => _cluster.Dispose();
 
-    private static JsonTypeInfo<T> TypeOf<T>() => (JsonTypeInfo<T>)JsonSerializerOptions.Web.GetTypeInfo(typeof(T));
+    private static JsonTypeInfo<T> TypeOf<T>() => JsonSerializerOptions.Web.GetTypeInfo<T>();
 
     private static T Parse<T>(string json) => JsonSerializer.Deserialize(json, TypeOf<T>())!;
 

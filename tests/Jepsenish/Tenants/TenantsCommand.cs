@@ -22,7 +22,7 @@ internal static class TenantsCommand
         {
             if (command.Options.OfType<Option<int>>().FirstOrDefault(option => parsed.GetValue(option) < 1) is { } wrong)
             {
-                await Console.Error.WriteLineAsync($"{wrong.Name} must be above 0");
+                await Console.Error.WriteLineAsync($"{wrong.Name} must be above 0", cancellation);
                 return Commands.Unknown;
             }
 

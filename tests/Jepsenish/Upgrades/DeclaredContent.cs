@@ -235,7 +235,7 @@ internal static class DeclaredContent
 
     private static RecordSet<Ticket> TicketsOf(RaftKvNode node, string tenant) => node.Tenants.Open(tenant).Records(Prefix, TypeOf<Ticket>());
 
-    private static JsonTypeInfo<T> TypeOf<T>() => (JsonTypeInfo<T>)JsonSerializerOptions.Web.GetTypeInfo(typeof(T));
+    private static JsonTypeInfo<T> TypeOf<T>() => JsonSerializerOptions.Web.GetTypeInfo<T>();
 
     private sealed record Ticket(string Title, string[] Labels);
 }

@@ -86,7 +86,7 @@ internal sealed record Question(string Text, string Answer)
         if (!Text.StartsWith("http ", StringComparison.Ordinal))
             return actual == Answer;
         return Answer.Split(' ', 2) is [var status, var body] && actual.Split(' ', 2) is [var actualStatus, var actualBody] && status == actualStatus
-            && Contains(JsonDocument.Parse(actualBody).RootElement, JsonDocument.Parse(body).RootElement);
+            && Contains(JsonElement.Parse(actualBody), JsonElement.Parse(body));
     }
 
     private static bool Contains(JsonElement actual, JsonElement expected) => expected.ValueKind == actual.ValueKind && expected.ValueKind switch

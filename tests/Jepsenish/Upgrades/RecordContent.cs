@@ -103,7 +103,7 @@ internal static class RecordContent
         members.AddIndexAsync("email", [nameof(Member.Email)], new() { Unique = true, IgnoreCase = true });
 
     private static RecordSet<Member> MembersOf(Tenant tenant) =>
-        tenant.Records("member/", (JsonTypeInfo<Member>)JsonSerializerOptions.Web.GetTypeInfo(typeof(Member)));
+        tenant.Records("member/", JsonSerializerOptions.Web.GetTypeInfo<Member>());
 
     /// <summary>The values of <see cref="Properties"/> fall as the number rises. The first motto is so long that its entry has a hash.</summary>
     private static Member CreateMember(int i) => new($"\u00c9va{i}@example.com", i % 3 == 0 ? null : "Oslo", i % 2 == 0, (3 - i) * 12.5m,

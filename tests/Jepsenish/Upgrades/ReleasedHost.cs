@@ -74,8 +74,9 @@ internal static class ReleasedHost
         try
         {
             // A release cannot be changed, so later advisories, warnings and implicit packages of the SDK must not stop its build.
+            // It keeps its target framework, and runs on today's runtime.
             await RequireAsync("git", root, "archive", "--output", Path.Combine(source, "source.tar"), commit, "src", "Directory.*",
-                "global.json", ".editorconfig", ":(exclude)*packages.lock.json");
+                ".editorconfig", ":(exclude)*packages.lock.json");
             await RequireAsync("tar", source, "xf", "source.tar");
             var server = await BuildProjectAsync("Server");
             // The server does not use this package, but the services of the tests load it from the same folder.
@@ -93,7 +94,8 @@ internal static class ReleasedHost
         async Task<string> BuildProjectAsync(string name)
         {
             await RequireAsync("dotnet", source, "build", $"src/{name}", "-c", "Release", "-p:RunAnalyzers=false", "-p:NuGetAudit=false",
-                "-p:TreatWarningsAsErrors=false", "-p:GenerateDocumentationFile=false", "-p:DebugType=none", $"-p:SourceRevisionId={commit}");
+                "-p:TreatWarningsAsErrors=false", "-p:GenerateDocumentationFile=false", "-p:DebugType=none", "-p:RollForward=Major",
+                $"-p:SourceRevisionId={commit}");
             return Path.Combine(source, "artifacts", "bin", $"RaftKv.{name}", "release");
         }
     }

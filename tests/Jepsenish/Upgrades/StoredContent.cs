@@ -63,7 +63,7 @@ internal sealed class StoredContent(RealCluster cluster, IReadOnlyList<string> t
         // Its partitions are divided while the other tenants are written.
         await HttpAsync("PATCH", "/v1/tenants/split", """{"partitions":4}""");
         // Between two divisions, nothing moves.
-        if (!await RealTime.Until(async () => JsonDocument.Parse(await HttpAsync("GET", "/v1/tenants/split")).RootElement.GetProperty("groups")
+        if (!await RealTime.Until(async () => JsonElement.Parse(await HttpAsync("GET", "/v1/tenants/split")).GetProperty("groups")
             .GetArrayLength() == 4 && await HttpAsync("GET", "/v1/moves") == "[]", TimeSpan.FromSeconds(60)))
             throw new TimeoutException("a tenant is still being divided after 60 s");
         Questions.AddRange(["http GET /v1/tenants", "http GET /v1/tenants/gone", "http GET /v1/tenants/default/guards",

@@ -197,7 +197,7 @@ internal static class LayerRules
         ("src/Testing", [$"{Engine}*", $"{Consensus}*", $"{Hosting}*", "src/Testing/Store", "src/Testing/Machines"]),
         ("src/Caching", [Engine, State, $"{State}/Commands/Transfers", Groups, $"{Hosting}/Api", $"{Hosting}/Requests",
             $"{Hosting}/Keys", $"{Hosting}/Watches", $"{Hosting}/Catalogue", $"{Hosting}/Facade"]),
-        ("src/Identity", [$"{Hosting}/Api", $"{Hosting}/Transactions", $"{Hosting}/Indexes", $"{Hosting}/Facade", $"{Hosting}/Services"]),
+        ("src/Identity", [Engine, $"{Hosting}/Api", $"{Hosting}/Transactions", $"{Hosting}/Indexes", $"{Hosting}/Facade", $"{Hosting}/Services"]),
         ("src/Backup/S3", [$"{Hosting}/Api"]),
         ("src/Backup/Azure", [$"{Hosting}/Api"]),
         ("src/Redis/Audit", [$"{Hosting}/Audit"]),

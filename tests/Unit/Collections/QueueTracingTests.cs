@@ -124,7 +124,7 @@ public sealed class QueueTracingTests : IAsyncLifetime, IDisposable
     {
         await Tenant.GetAsync("ready");
         var request = await InRequestAsync(() => Queue.EnqueueAsync("no number").AsTask());
-        var numbers = (JsonTypeInfo<int>)JsonSerializerOptions.Web.GetTypeInfo(typeof(int));
+        var numbers = JsonSerializerOptions.Web.GetTypeInfo<int>();
         Assert.Null(await Tenant.Queue("orders", numbers, new QueueOptions { MaxAttempts = 1 }).TryDequeueAsync());
         var process = Find("process orders");
         Assert.Equal((request.TraceId, ActivityStatusCode.Error), (process.TraceId, process.Status));

@@ -302,6 +302,6 @@ public sealed class TenantQueueTests : IAsyncLifetime, IDisposable
 
     private sealed record Order(string User, Dictionary<string, string> Pieces)
     {
-        public static readonly JsonTypeInfo<Order> Json = (JsonTypeInfo<Order>)JsonSerializerOptions.Web.GetTypeInfo(typeof(Order));
+        public static readonly JsonTypeInfo<Order> Json = JsonSerializerOptions.Web.GetTypeInfo<Order>();
     }
 }

@@ -126,7 +126,7 @@ public sealed partial class StoredTypeTests
         static JsonTypeInfo<(int, T)> Pair<T>() => Json<(int, T)>();
     }
 
-    private static JsonTypeInfo<T> Json<T>() => (JsonTypeInfo<T>)JsonSerializerOptions.Web.GetTypeInfo(typeof(T));
+    private static JsonTypeInfo<T> Json<T>() => JsonSerializerOptions.Web.GetTypeInfo<T>();
 
     private static Warnings Check(Type type, JsonSerializerOptions options)
     {

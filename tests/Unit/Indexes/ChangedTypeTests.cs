@@ -390,7 +390,7 @@ public class ChangedTypeTests
     }
 
     private static JsonTypeInfo<T> TypeOf<T>(JsonSerializerOptions? options = null) =>
-        (JsonTypeInfo<T>)(options ?? JsonSerializerOptions.Web).GetTypeInfo(typeof(T));
+        (options ?? JsonSerializerOptions.Web).GetTypeInfo<T>();
 
     private static RecordSet<T> Open<T>(Tenant tenant, JsonSerializerOptions? options = null) => tenant.Records("p/", TypeOf<T>(options));
 

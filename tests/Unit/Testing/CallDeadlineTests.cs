@@ -85,7 +85,7 @@ public sealed class CallDeadlineTests
     public async Task A_write_of_a_record_set_inside_a_delegate_names_the_remedy()
     {
         await using var cluster = await TestCluster.StartAsync();
-        var records = cluster.Tenant.Records("r/", (JsonTypeInfo<Note>)JsonSerializerOptions.Default.GetTypeInfo(typeof(Note)));
+        var records = cluster.Tenant.Records("r/", JsonSerializerOptions.Default.GetTypeInfo<Note>());
         var failure = await Assert.ThrowsAsync<InvalidOperationException>(() =>
             cluster.Tenant.TransactAsync(_ => records.PutAsync("1", new("a")).AsTask()));
         Assert.Contains("In(tx)", failure.Message, StringComparison.Ordinal);

@@ -170,7 +170,7 @@ public sealed class ImportTests : IAsyncLifetime
     [Fact]
     public async Task An_import_builds_the_indexes_of_the_file_and_maintains_those_of_the_tenant()
     {
-        var type = (JsonTypeInfo<Person>)JsonSerializerOptions.Default.GetTypeInfo(typeof(Person));
+        var type = JsonSerializerOptions.Default.GetTypeInfo<Person>();
         var source = _cluster.Tenant.Records("p/", type);
         var copy = (await Node.Tenants.CreateAsync("copy", new() { Partitions = 2 })).Records("p/", type);
         await source.AddIndexAsync("name", ["Name"], new() { Unique = true });
@@ -196,7 +196,7 @@ public sealed class ImportTests : IAsyncLifetime
     public async Task An_index_that_is_added_during_an_import_gets_all_records(int partitions)
     {
         var tenant = await Node.Tenants.CreateAsync("copy", new() { Partitions = partitions });
-        var people = tenant.Records("p/", (JsonTypeInfo<Person>)JsonSerializerOptions.Default.GetTypeInfo(typeof(Person)));
+        var people = tenant.Records("p/", JsonSerializerOptions.Default.GetTypeInfo<Person>());
         string[] lines = [.. Enumerable.Range(0, 700).Select(i => $$"""{"value":{"Name":"{{i}}"},"key":"{{(i % 7 == 0 ? "o" : "p")}}/{{i}}"}""")];
         var pipe = new Pipe(new(null, PipeScheduler.Inline, PipeScheduler.Inline, pauseWriterThreshold: 0));
         var import = Node.ImportAsync(pipe.Reader.AsStream(), new() { Tenant = "copy" });
@@ -212,7 +212,7 @@ public sealed class ImportTests : IAsyncLifetime
     [Fact]
     public async Task An_import_obeys_a_declared_index_whose_definition_is_missing()
     {
-        var type = (JsonTypeInfo<Person>)JsonSerializerOptions.Default.GetTypeInfo(typeof(Person));
+        var type = JsonSerializerOptions.Default.GetTypeInfo<Person>();
         using var declared = Node.Tenants.DeclareRecords("p/", type, set => set.Index("name", new IndexOptions { Unique = true }, p => p.Name));
         var people = _cluster.Tenant.Records("p/", type);
         await people.PutAsync("0", new("Ann"));

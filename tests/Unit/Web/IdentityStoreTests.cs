@@ -132,7 +132,7 @@ public sealed partial class IdentityStoreTests
     public async Task Roles_can_have_a_type_of_the_application_and_a_wrong_registration_says_what_is_wrong()
     {
         await using var cluster = await TestCluster.StartAsync();
-        var type = (JsonTypeInfo<RankedRole>)JsonSerializerOptions.Web.GetTypeInfo(typeof(RankedRole));
+        var type = JsonSerializerOptions.Web.GetTypeInfo<RankedRole>();
         await using var service = await MemoryService.StartAsync(
             cluster.Nodes[0], services => services.AddIdentityCore<TestUser>().AddRaftKvStores(Json, type).AddRoles<RankedRole>());
         await Succeeds(service.Get<RoleManager<RankedRole>>().CreateAsync(new() { Id = "1", Name = "admin", Rank = 3 }));

@@ -13,7 +13,7 @@ namespace RaftKv.Tests.Unit.Web;
 
 internal sealed class TestUser : RaftKvUser
 {
-    public static readonly JsonTypeInfo<TestUser> Json = (JsonTypeInfo<TestUser>)JsonSerializerOptions.Web.GetTypeInfo(typeof(TestUser));
+    public static readonly JsonTypeInfo<TestUser> Json = JsonSerializerOptions.Web.GetTypeInfo<TestUser>();
 
     /// <summary>All instances share the keys for tokens.</summary>
     private static readonly EphemeralDataProtectionProvider Protection = new();

@@ -55,7 +55,9 @@ internal sealed partial class NodeShutdown(Shard[] shards, Action refuseRequests
 
     /// <summary>Waits until a part has stopped, but only briefly after a full heap: a task that cannot store its exception never ends.</summary>
     public Task WaitForPartAsync(Task stopped) =>
+#pragma warning disable CA2027 // WaitAsync would need memory for its exception too
         IsOutOfMemory ? Task.WhenAny(stopped, Task.Delay(TimeSpan.FromSeconds(SecondsForLostTasks), Ambient.Time)) : stopped;
+#pragma warning restore CA2027
 
     /// <summary>Stops the node, because it is no longer a member.</summary>
     /// <param name="advice">The rest of the sentence for the operator.</param>

@@ -40,7 +40,7 @@ internal static class OutcomePacking
     {
         var next = default(SessionOutcome);
         var position = 0;
-        foreach (ref var outcome in outcomes)
+        for (var i = 0; i < outcomes.Length; i++)
         {
             var flags = bytes[position++];
             next.Sequence = unchecked(next.Sequence + 1 + ((flags & HasSequence) == 0 ? 0 : Read(bytes, ref position)));
@@ -52,7 +52,7 @@ internal static class OutcomePacking
                 next.Body = (OutcomeBody)bytes[position++];
             }
 
-            outcome = next;
+            outcomes[i] = next;
         }
     }
 

@@ -59,8 +59,8 @@ internal sealed class BitCombination(BitOperator operation, byte[] destination, 
 
     private static void Invert(Span<byte> bytes)
     {
-        foreach (ref var b in bytes)
-            b = (byte)~b;
+        for (var i = 0; i < bytes.Length; i++)
+            bytes[i] = (byte)~bytes[i];
     }
 
     private void Combine(ref byte[] result, ReadOnlySpan<byte> value)

@@ -50,7 +50,7 @@ internal static class StatusCommand
             catch (CommandLineException e) when (watch && cluster is not null)
             {
                 // The node may be restarting.
-                await Console.Error.WriteLineAsync(e.Message);
+                await Console.Error.WriteLineAsync(e.Message, CancellationToken.None);
                 continue;
             }
 

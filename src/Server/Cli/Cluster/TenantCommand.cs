@@ -81,7 +81,7 @@ internal static class TenantCommand
             if (changed.Groups.Count < request.Partitions)
             {
                 await Console.Error.WriteLineAsync($"raftkv: the split still runs: {changed.Name} has {changed.Groups.Count} of "
-                    + $"{request.Partitions} partitions; 'raftkv group moves' shows the progress");
+                    + $"{request.Partitions} partitions; 'raftkv group moves' shows the progress", CancellationToken.None);
             }
 
             return ExitCode.Ok;

@@ -34,7 +34,8 @@ internal static class CollectionPrinter
             revision ??= page.Revision;
             if (page.Revision != revision && !isWarned)
             {
-                await Console.Error.WriteLineAsync("raftkv: the collection changed between two pages; elements may be missing or repeated");
+                await Console.Error.WriteLineAsync(
+                    "raftkv: the collection changed between two pages; elements may be missing or repeated", CancellationToken.None);
                 isWarned = true;
             }
 

@@ -134,7 +134,7 @@ internal static class QueueCommand
             }
             while (after is not null && left > 0);
             if (after is not null)
-                await Console.Error.WriteLineAsync($"raftkv: more follow; continue with --after {PrintableText.Of(after)}");
+                await Console.Error.WriteLineAsync($"raftkv: more follow; continue with --after {PrintableText.Of(after)}", CancellationToken.None);
             return ExitCode.Ok;
         });
         return command;
@@ -166,7 +166,7 @@ internal static class QueueCommand
         {
             var page = await RetryPageAsync();
             foreach (var failure in page.Failures)
-                await Console.Error.WriteLineAsync(PrintableText.Of($"raftkv: tenant {failure.Tenant}: {failure.Error}"));
+                await Console.Error.WriteLineAsync(PrintableText.Of($"raftkv: tenant {failure.Tenant}: {failure.Error}"), CancellationToken.None);
             failures.AddRange(page.Failures);
             (retried, after) = (retried + page.Retried, Advance(endpoint, after, page.Next));
         }

@@ -72,7 +72,7 @@ public abstract class PlatformTests(Platform platform, ITestOutputHelper output)
     protected async Task CheckToolAsync()
     {
         await ZipFile.ExtractToDirectoryAsync(platform.Packages.Files["RaftKv.Tool"], WorkingDirectory);
-        string[] raftkv = ["tool", "tools/net10.0/any/raftkv.dll"];
+        string[] raftkv = ["tool", "tools/net11.0/any/raftkv.dll"];
         var http = $"127.0.0.1:{FreePorts.Take()}";
         await using var server = Start("driver",
             [.. raftkv, "serve", "--id", "n1", "--data", "n1", "--cluster", $"n1=127.0.0.1:{FreePorts.Take()}", "--http", http, "--resp", "none"]);

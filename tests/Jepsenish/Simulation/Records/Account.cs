@@ -8,7 +8,7 @@ namespace RaftKv.Tests.Jepsenish.Simulation.Records;
 /// <summary>A user whose JSON depends only on the seed. Identity takes its stamps and the end of a lockout from the real machine.</summary>
 internal sealed class Account : RaftKvUser
 {
-    public static readonly JsonTypeInfo<Account> Json = (JsonTypeInfo<Account>)JsonSerializerOptions.Web.GetTypeInfo(typeof(Account));
+    public static readonly JsonTypeInfo<Account> Json = JsonSerializerOptions.Web.GetTypeInfo<Account>();
 
     /// <summary>Counts the writes. A GUID is the store's new stamp, and any other value is a stored one.</summary>
     public override string? ConcurrencyStamp { get; set => field = Guid.TryParse(value, out _) ? StampAfter(field) : value; }

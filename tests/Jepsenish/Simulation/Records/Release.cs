@@ -26,7 +26,7 @@ internal sealed class Release
         if (number > 1)
             options.Converters.Add(WritesText ? new JsonStringEnumConverter<Status>() : new TolerantStatus());
         options.MakeReadOnly();
-        Json = (JsonTypeInfo<Ticket>)options.GetTypeInfo(typeof(Ticket));
+        Json = options.GetTypeInfo<Ticket>();
     }
 
     public int Number { get; }

@@ -12,7 +12,8 @@ public sealed class NodeRemovalTests
     public async Task A_slow_answer_with_a_passing_obstacle_does_not_end_the_removal()
     {
         var lists = 0;
-        await using var node = new FakeNode(request => FakeNode.Answer("200 OK", request.StartsWith("GET", StringComparison.Ordinal) ? List() : "[]"));
+        await using var node = new FakeNode(
+            request => FakeNode.Answer("200 OK", request.StartsWith("GET", StringComparison.Ordinal) ? List() : "[]"));
         var (exitCode, text) = await BuiltProgram.RunAsync($"\"$0\" node remove n2 --yes --endpoint {node.Endpoint}");
         Assert.True(exitCode == ExitCode.Ok, text);
         Assert.Equal(["PUT", "GET", "GET", "GET", "DELETE"], node.Requests.Select(request => request.Split(' ')[0]));
