@@ -2,6 +2,7 @@ using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
 using RaftKv.Engine;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Tenants;
@@ -10,22 +11,25 @@ namespace RaftKv.Hosting;
 
 /// <summary>Runs a <see cref="SettingsWatcher"/> for each source in the host's configuration. Does nothing if there is none.</summary>
 /// <remarks>
-/// A host creates all hosted services, then validates options, and only then starts the first service. A constructor that reads
-/// <c>IOptions</c> fixes their values for good. So this service is the first to be created, and its creation waits for the settings.
+/// A host validates the options, and then creates all hosted services. A validator or a constructor that reads <c>IOptions</c> fixes their
+/// values for good. So this service is the first of both kinds to be created, and its creation waits for the settings.
 /// Invariant: constructors of hosted services and <c>ValidateOnStart</c> see the settings: <c>AppSettingsTests</c>.
 /// </remarks>
-internal sealed class SettingsService : IHostedService, IDisposable
+internal sealed class SettingsService : IHostedService, IAsyncStartupValidator, IDisposable
 {
-    private static readonly ServiceDescriptor Descriptor = ServiceDescriptor.Singleton<IHostedService, SettingsService>(Create);
-
     private Task _watchers = Task.CompletedTask;
     private CancellationTokenSource? _stop;
 
     public static void AddTo(IServiceCollection services)
     {
-        if (!services.Contains(Descriptor))
-            services.Insert(0, Descriptor);
+        if (services.Any(static service => service.ServiceType == typeof(SettingsService)))
+            return;
+        services.AddSingleton(Create);
+        services.Insert(0, ServiceDescriptor.Singleton<IHostedService>(static provider => provider.GetRequiredService<SettingsService>()));
+        services.Insert(0, ServiceDescriptor.Singleton<IAsyncStartupValidator>(static provider => provider.GetRequiredService<SettingsService>()));
     }
+
+    public Task ValidateAsync(CancellationToken cancellationToken = default) => Task.CompletedTask;
 
     public Task StartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
