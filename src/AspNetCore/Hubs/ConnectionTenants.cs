@@ -1,3 +1,4 @@
+using System.Security.Claims;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Http.Features.Authentication;
 using Microsoft.AspNetCore.SignalR;
@@ -22,7 +23,9 @@ internal sealed class ConnectionTenants(IServiceProvider services, IUserIdProvid
 
     public string? GetUserId(HubConnectionContext connection)
     {
-        if (_hasResolver)
+        if (connection.Features.Get<Running>() is { } running)
+            CheckRefresh(_running.Value = running, connection.User);
+        else if (_hasResolver)
             _ = ResolveAsync(connection, _running.Value!);
         return users.GetUserId(connection);
     }
@@ -30,9 +33,18 @@ internal sealed class ConnectionTenants(IServiceProvider services, IUserIdProvid
     /// <summary>Without a tenant, the scope asks the resolver itself. So only a hub that needs a tenant gets the resolver's exception.</summary>
     public IServiceScope CreateScope() => _running.Value?.Tenant is { } tenant ? TenantScope.Create(services, tenant) : _scopes.CreateScope();
 
+    /// <summary>SignalR asks for the id again in the request that refreshes a login, and refuses the refresh after an exception.</summary>
+    private void CheckRefresh(Running running, ClaimsPrincipal user)
+    {
+        if (user != running.RefreshedUser && TenantScope.Probe(services) != running.Tenant?.Name)
+            throw new InvalidOperationException("The new login of the connection belongs to another tenant.");
+        running.RefreshedUser = user;
+    }
+
     /// <summary>Sets the tenant before it returns. Only the disposal of the resolver's services can come later.</summary>
     private async Task ResolveAsync(HubConnectionContext connection, Running running)
     {
+        connection.Features.Set(running);
         // With long polling, the request that began the connection has ended. The accessor keeps the substitute only within this method.
         if (accessor is not null && connection.GetHttpContext() is { } http && (accessor.HttpContext != http || http.User != connection.User))
         {
@@ -61,5 +73,7 @@ internal sealed class ConnectionTenants(IServiceProvider services, IUserIdProvid
         public CancellationToken Ended => ended;
 
         public CurrentTenant? Tenant { get; set; }
+
+        public ClaimsPrincipal? RefreshedUser { get; set; }
     }
 }

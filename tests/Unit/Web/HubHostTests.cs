@@ -81,6 +81,19 @@ public sealed class HubHostTests
     }
 
     [Fact]
+    public async Task A_refresh_of_the_login_keeps_the_tenant_and_is_refused_for_another_customer()
+    {
+        await using var cluster = await PatientCluster.StartAsync();
+        await cluster.Nodes[0].Node.Tenants.CreateAsync("a");
+        await using var app = await StartAsync(services => services.AddRaftKv(cluster.Nodes[0]));
+        using var socket = await ConnectAsync(app, "refreshed", "a", HttpTransportType.WebSockets);
+        Assert.StartsWith("200", await socket.RefreshAsync(), StringComparison.Ordinal);
+        Assert.Equal("refreshed at a", (string?)(await socket.ReadAsync())["target"]);
+        socket.Customer = "b";
+        Assert.StartsWith("403", await socket.RefreshAsync(), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_connection_that_its_hub_refuses_does_not_stay_in_memory()
     {
         await using var cluster = await PatientCluster.StartAsync();
@@ -175,10 +188,12 @@ public sealed class HubHostTests
         var app = builder.Build();
         app.Use((http, next) =>
         {
-            http.User = new(new ClaimsIdentity([new Claim("customer", http.Request.Query["customer"].ToString())], "test"));
+            Claim[] claims = [new(ClaimTypes.NameIdentifier, "ada"), new("customer", http.Request.Query["customer"].ToString())];
+            http.User = new(new ClaimsIdentity(claims, "test"));
             return next(http);
         });
         app.MapHub<Prices>("/prices");
+        app.MapHub<Prices>("/refreshed", o => o.EnableAuthenticationRefresh = true);
         app.MapHub<Lobby>("/lobby");
         app.MapHub<Closed>("/closed");
         await app.StartAsync();
@@ -198,6 +213,8 @@ public sealed class HubHostTests
     public sealed class Prices(CurrentTenant customer) : Hub
     {
         public async Task<string?> Read() => (await customer.Tenant.GetAsync("price"))?.Text;
+
+        public override Task OnAuthenticationRefreshedAsync() => Clients.Caller.SendAsync($"refreshed at {customer.Name}");
     }
 
     public sealed class Closed(IServiceProvider services) : Hub

@@ -43,6 +43,16 @@ internal sealed class HubSocket(string url, HttpTransportType transport) : IDisp
         await ReadAsync();
     }
 
+    /// <summary>Sends the login of <see cref="Customer"/> as a new one, and returns the status and the body.</summary>
+    public async Task<string> RefreshAsync()
+    {
+        // Version 11.0.0 of SignalR reads the token from the header, and 11.0.1 from the query.
+        using var request = new HttpRequestMessage(HttpMethod.Post, $"{url}/refresh{Address.Query}");
+        request.Headers.Add("X-SignalR-Connection-Token", _token);
+        using var answer = await _http.SendAsync(request);
+        return $"{(int)answer.StatusCode} {await answer.Content.ReadAsStringAsync()}";
+    }
+
     /// <summary>Calls a method of the hub. Returns its result, or the error of the call or of the connection.</summary>
     public async Task<string> InvokeAsync(string method)
     {
