@@ -18,6 +18,19 @@ internal sealed class TenantHybridCache(Tenant tenant, TenantCaches caches) : Hy
         return await use.Cache.GetOrCreateAsync(key, state, factory, options, tags, cancellationToken).ConfigureAwait(false);
     }
 
+    /// <summary>The base class would store the value in a separate call, which misses a removal during the factory.</summary>
+    public override async ValueTask<T> GetOrCreateAsync<TState, T>(
+        string key,
+        TState state,
+        Func<TState, HybridCacheEntryContext, CancellationToken, ValueTask<T>> factory,
+        HybridCacheEntryOptions? options = null,
+        IEnumerable<string>? tags = null,
+        CancellationToken cancellationToken = default)
+    {
+        using var use = await caches.UseAsync(tenant, cancellationToken).ConfigureAwait(false);
+        return await use.Cache.GetOrCreateAsync(key, state, factory, options, tags, cancellationToken).ConfigureAwait(false);
+    }
+
     public override async ValueTask SetAsync<T>(
         string key, T value, HybridCacheEntryOptions? options = null, IEnumerable<string>? tags = null, CancellationToken cancellationToken = default)
     {

@@ -142,6 +142,20 @@ public sealed class TenantCacheTests : IAsyncLifetime
     }
 
     [ApiFact]
+    public async Task The_value_of_a_factory_with_a_context_is_not_stored_after_a_removal_at_another_instance()
+    {
+        var (a, other) = (Open(Start(), "a"), Open(Start(), "a"));
+        Assert.Equal("old", await a.Hybrid.GetOrCreateAsync("k", async (HybridCacheEntryContext _, CancellationToken stop) =>
+        {
+            await other.Hybrid.RemoveAsync("k", stop);
+            return "old";
+        }));
+        // This write follows that of the factory, if there is one.
+        await a.Distributed.SetStringAsync("later", "");
+        Assert.Equal("made", await GetAsync(other));
+    }
+
+    [ApiFact]
     public async Task A_new_tenant_of_the_same_name_gets_no_copy_and_the_former_scope_none_of_the_new_tenant()
     {
         var instance = Start();
