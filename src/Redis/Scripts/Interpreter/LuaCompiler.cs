@@ -27,7 +27,7 @@ internal static class LuaCompiler
         catch (Exception e) when (e is not OutOfMemoryException)
         {
             // The parser reports some malformed sources with general exceptions.
-            error = LuaValues.Printable(e is LuaCompileException ? Describe(e.Message) : "user_script: " + e.Message);
+            error = LuaValues.Printable(e is LuaCompileException ? e.Message.Replace("Go levels", "syntax levels") : "user_script: " + e.Message);
             return null;
         }
         finally
@@ -36,19 +36,6 @@ internal static class LuaCompiler
                 LuaInternals.EmptyParserPools();
         }
     }
-
-    // The parser writes an expected keyword as one char, with the number of its token.
-    private static string Describe(string text) => string.Concat(text.Replace("Go levels", "syntax levels").Select(c => (c - 256) switch
-    {
-        2 => "'do'",
-        5 => "'end'",
-        11 => "'in'",
-        18 => "'then'",
-        20 => "'until'",
-        29 => "<eof>",
-        31 => "<name>",
-        _ => c.ToString(),
-    }).Take(LuaValues.MaxPrintable));
 
     private static Prototype Parse(char[] source, TimeProvider clock)
     {

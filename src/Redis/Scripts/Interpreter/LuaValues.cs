@@ -67,7 +67,14 @@ internal static class LuaValues
         const int MaxArrayGap = 4096, SmallCount = 256;
         var (index, slots) = (key.AsIndex(), table.GetArraySpan().Length);
         if (index > 0 && index <= slots + Math.Min(slots, MaxArrayGap))
-            return index <= slots ? 0 : (long)BitOperations.RoundUpToPowerOf2((uint)index) * SlotBytes;
+        {
+            // From its last slot on, the array also grows over the following indexes that the other part has.
+            var last = index;
+            while (last >= slots && !table[last + 1].IsNil())
+                last++;
+            return last <= slots ? 0 : (long)BitOperations.RoundUpToPowerOf2((uint)last) * SlotBytes;
+        }
+
         var fields = LuaInternals.UsedFields(table);
         var isFull = fields >= Math.Max(SmallCount, capacity) && BitOperations.IsPow2(fields);
         return isFull && !table.TryGetValue(key, out _) ? 2L * fields * FieldBytes : 0;

@@ -26,6 +26,7 @@ public sealed class ScriptLimitTests
     [InlineData("local a = ('x'):rep(1e6) return loadstring('local a = ... return a' .. ('..a'):rep(150))(a)")]
     [InlineData("return pcall(string.rep, 'abc', 1e15)")]
     [InlineData("local t = {} for i = 1, 1e9 do t[i] = i end")]
+    [InlineData("local t = {} for i = 13, 23 do t[2 ^ i + 1] = 1 end for i = 1, 1e9 do t[i] = i end")]
     [InlineData("local t = {} for i = 1, 1e9 do t[-i] = i end")]
     [InlineData("local t while true do t = {next = t} end")]
     [InlineData("local m = {} while true do setmetatable({}, m) end")]
