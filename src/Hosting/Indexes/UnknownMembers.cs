@@ -20,6 +20,9 @@ internal static class UnknownMembers
     {
         if (type is null || type.Kind == JsonTypeInfoKind.None)
             return true;
+        // Only the serializer knows which case a value has.
+        if (type.Kind == JsonTypeInfoKind.Union)
+            return source is null or JsonValue || JsonNode.DeepEquals(source, target);
         if (source is JsonArray before && target is JsonArray after)
             return before.All(element => element is null or JsonValue)
                 || (before.Count == after.Count && before.Zip(after).All(pair => TryCopy(ChildOf(type, null), pair.First, pair.Second)));

@@ -74,6 +74,8 @@ internal sealed class TypeCheck
 
             foreach (var derived in info.PolymorphismOptions?.DerivedTypes ?? [])
                 Inspect(derived.DerivedType);
+            foreach (var unionCase in info.Kind == JsonTypeInfoKind.Union ? info.UnionCases : [])
+                Inspect(unionCase.CaseType);
             return shape;
         }
         catch (Exception)

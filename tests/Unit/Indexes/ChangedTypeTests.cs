@@ -343,6 +343,17 @@ public class ChangedTypeTests
         Assert.Equal(expected ?? stored, Encoding.UTF8.GetString(kept.Span));
     }
 
+    [Theory]
+    [InlineData("""{"city":"a","zip":1}""", """{"city":"a"}""", """{"city":"a","zip":1}""")]
+    [InlineData("1", "2", "2")]
+    public void A_record_stays_if_a_union_would_lose_members(string stored, string written, string expected)
+    {
+        var kept = UnknownMembers.Keep(TypeOf<Box<PlaceOrCode>>(), InBox(stored), InBox(written));
+        Assert.Equal(InBox(expected), kept.ToArray());
+
+        static byte[] InBox(string value) => Encoding.UTF8.GetBytes($$"""{"value":{{value}}}""");
+    }
+
     [Fact]
     public void An_added_index_is_not_dropped_by_another_one_that_gets_its_id_after_a_restore()
     {
@@ -449,6 +460,8 @@ public class ChangedTypeTests
     }
 
     private sealed record Box<T>(T Value);
+
+    private union PlaceOrCode(Place, int);
 
     private sealed record Card(
         string Reference,
