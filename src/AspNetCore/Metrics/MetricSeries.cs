@@ -65,7 +65,7 @@ internal sealed class MetricSeries(string labels, double[] bounds)
         for (var i = 0; i < bounds.Length; i++)
         {
             count += Volatile.Read(ref _buckets[i]);
-            var bound = double.IsInfinity(bounds[i]) ? "+Inf" : ((decimal)bounds[i]).ToString(CultureInfo.InvariantCulture);
+            var bound = double.IsInfinity(bounds[i]) ? "+Inf" : bounds[i].ToString("0.###############", CultureInfo.InvariantCulture);
             WriteLine(text, $"{name}_bucket", $"{labels}{(labels.Length > 0 ? "," : "")}le=\"{bound}\"", count);
         }
 
