@@ -62,7 +62,7 @@ internal sealed class SocketDialler(RaftKvClientOptions options) : INodeDialler
             await tls.DisposeAsync().ConfigureAwait(false);
             throw new IOException(
                 e is IOException ? "it has closed the connection during the TLS handshake; check the port and the node's certificate"
-                : $"TLS with the name {settings.TargetHost} has failed; check the port, CaFile and ServerName: {e.Message}",
+                : $"TLS with the name {settings.TargetHost} has failed; check the port, CaFile and ServerName: {e.GetBaseException().Message}",
                 e);
         }
     }

@@ -19,7 +19,8 @@ internal static class EndpointError
             new(ExitCode.Unreachable, ByProxy(endpoint, (int)failed.StatusCode.Value), e),
         HttpRequestException { StatusCode: not null } or HttpRequestException { HttpRequestError: HttpRequestError.InvalidResponse } =>
             NotANode(endpoint, e),
-        HttpRequestException { HttpRequestError: HttpRequestError.SecureConnectionError, InnerException: InvalidCertificateException invalid } =>
+        HttpRequestException { HttpRequestError: HttpRequestError.SecureConnectionError } tls
+            when tls.GetBaseException() is InvalidCertificateException invalid =>
             new(ExitCode.Unreachable, $"{endpoint} has no valid certificate: {invalid.Message}", e),
         HttpRequestException { HttpRequestError: HttpRequestError.SecureConnectionError } =>
             new(ExitCode.Unreachable, $"{endpoint} did not answer with TLS; check that it is the address of --http-tls", e),
