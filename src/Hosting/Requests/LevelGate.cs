@@ -1,20 +1,16 @@
-using DotNext.Threading;
-
 namespace RaftKv.Hosting.Requests;
 
 /// <summary>
 /// Tells callers which feature level the cluster has, and lets them wait until it can apply their commands. Sends no request. Thread-safe.
 /// </summary>
 /// <remarks>Invariant: a waiter checks its condition after each <see cref="Signal"/>, also one during a check (<c>LevelGateTests</c>).</remarks>
-#pragma warning disable CA1001 // the event has no handle, and each wait disposes its own timer
 internal abstract class LevelGate(ClientClock clock)
-#pragma warning restore CA1001
 {
     /// <summary>A timeout can be longer than any timer.</summary>
     private static readonly TimeSpan LongestTimer = TimeSpan.FromDays(1);
 
-    // Each signal replaces the event. Resetting it would hide the signal from a waiter that is still checking its condition.
-    private AsyncManualResetEvent _changed = new(false);
+    // Each signal replaces the task, so a waiter that is still checking its condition sees the signal.
+    private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>The level that writes may use.</summary>
     public abstract int Current { get; }
@@ -29,7 +25,7 @@ internal abstract class LevelGate(ClientClock clock)
     public abstract string DescribeObstacle(int level);
 
     /// <summary>Makes all waiters check their conditions, on the thread pool. Call it after each change that a condition depends on.</summary>
-    public void Signal() => Interlocked.Exchange(ref _changed, new AsyncManualResetEvent(false)).Set();
+    public void Signal() => Interlocked.Exchange(ref _changed, new(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
 
     /// <summary>Waits until a condition holds or a time has passed.</summary>
     public async Task WaitAsync(Func<bool> condition, TimeSpan timeout, CancellationToken cancellationToken)
@@ -43,9 +39,7 @@ internal abstract class LevelGate(ClientClock clock)
                 return;
             // Timers truncate the time to whole milliseconds.
             var time = left < LongestTimer ? TimeSpan.FromMilliseconds(Math.Ceiling(left.TotalMilliseconds)) : LongestTimer;
-            using var timer = new CancellationTokenSource(time, clock);
-            using var either = CancellationTokenSource.CreateLinkedTokenSource(timer.Token, cancellationToken);
-            await changed.WaitAsync(either.Token).AsTask().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await changed.Task.WaitAsync(time, clock, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellationToken.ThrowIfCancellationRequested();
         }
     }
