@@ -4,8 +4,8 @@ using Microsoft.Win32.SafeHandles;
 namespace RaftKv.Engine.Io;
 
 /// <summary>
-/// Syncs files with the call that each system needs. The runtime's own flush is used on Windows only: on other systems, .NET 10 reports
-/// success after a failed sync.
+/// Syncs files with the call that each system needs. The runtime's own flush is used on Windows only: on Linux it has no variant for
+/// the data alone.
 /// Invariant: no other code uses the runtime's flush (<c>PlatformCallTests</c>).
 /// </summary>
 public static class DiskSync

@@ -8,8 +8,7 @@ namespace RaftKv.Server.Cli.Processes;
 /// system closes together with this process. On Windows, a <see cref="JobObject"/> replaces the shell. Dispose ends the watch.
 /// </summary>
 /// <remarks>
-/// PR_SET_PDEATHSIG is not usable: it must be set between fork and exec, where .NET runs no user code, and it reacts to
-/// the end of the thread that started the process.
+/// PR_SET_PDEATHSIG is not usable: it does not reach the command's child processes.
 /// Invariant: the shell runs before the command starts. If this process is killed before it has sent the command's
 /// process id, the shell finds the command by <see cref="Marker"/>. A new process keeps the input open until its
 /// program runs, so the marker exists when the input ends (LockRunTests).
