@@ -67,6 +67,29 @@ public sealed class AppSettingsTests
         }
     }
 
+    [Theory]
+    [InlineData(false, "7")]
+    [InlineData(true, "7")]
+    [InlineData(false, "0")]
+    [InlineData(true, "0")]
+    public async Task The_dependencies_of_a_validator_see_the_settings_and_it_still_runs(bool isRegisteredFirst, string limit)
+    {
+        await using var cluster = await StartClusterAsync();
+        await cluster.Tenant.PutAsync("settings:Shop:Limit", limit);
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Configuration.AddRaftKv("settings:");
+        if (!isRegisteredFirst)
+            builder.Services.AddRaftKv(cluster.Nodes[0]);
+        builder.Services.AddSingleton(services => Tuple.Create(services.GetRequiredService<IConfiguration>()["Shop:Limit"]))
+            .AddSingleton<IValidateOptions<Shop>>(services => new ValidateOptions<Shop, Tuple<string?>>(
+                null, services.GetRequiredService<Tuple<string?>>(), (_, seen) => seen.Item1 == "7", "wrong limit"))
+            .AddOptions<Shop>().ValidateOnStart();
+        builder.Services.AddRaftKv(cluster.Nodes[0]).AddSingleton(Patient);
+        using var host = builder.Build();
+        Assert.Equal(limit == "7" ? null : "wrong limit", (await Record.ExceptionAsync(() => host.StartAsync()))?.Message);
+        await host.StopAsync();
+    }
+
     [Fact]
     public async Task The_application_s_own_node_starts_first_and_a_later_source_overrides_a_value_that_prevents_the_start()
     {

@@ -12,10 +12,10 @@ namespace RaftKv.Hosting;
 /// <summary>Runs a <see cref="SettingsWatcher"/> for each source in the host's configuration. Does nothing if there is none.</summary>
 /// <remarks>
 /// A host validates the options, and then creates all hosted services. A validator or a constructor that reads <c>IOptions</c> fixes their
-/// values for good. So this service is the first of both kinds to be created, and its creation waits for the settings.
+/// values for good. So the first request for either kind creates this service, and its creation waits for the settings.
 /// Invariant: constructors of hosted services and <c>ValidateOnStart</c> see the settings: <c>AppSettingsTests</c>.
 /// </remarks>
-internal sealed class SettingsService : IHostedService, IAsyncStartupValidator, IDisposable
+internal sealed class SettingsService : IHostedService, IDisposable
 {
     private Task _watchers = Task.CompletedTask;
     private CancellationTokenSource? _stop;
@@ -26,10 +26,18 @@ internal sealed class SettingsService : IHostedService, IAsyncStartupValidator, 
             return;
         services.AddSingleton(Create);
         services.Insert(0, ServiceDescriptor.Singleton<IHostedService>(static provider => provider.GetRequiredService<SettingsService>()));
-        services.Insert(0, ServiceDescriptor.Singleton<IAsyncStartupValidator>(static provider => provider.GetRequiredService<SettingsService>()));
+#pragma warning disable SYSLIB0066 // the host asks for this service first, which creates all validators of options
+        var earlier = services.LastOrDefault(static service => !service.IsKeyedService && service.ServiceType == typeof(IStartupValidator));
+        services.AddSingleton(provider =>
+        {
+            provider.GetRequiredService<SettingsService>();
+            // Without a validator, the host expects null.
+            return earlier is null ? provider.GetServices<IAsyncStartupValidator>().OfType<IStartupValidator>().FirstOrDefault()!
+                : (IStartupValidator)(earlier.ImplementationInstance ?? earlier.ImplementationFactory?.Invoke(provider)
+                    ?? ActivatorUtilities.CreateInstance(provider, earlier.ImplementationType!));
+        });
+#pragma warning restore SYSLIB0066
     }
-
-    public Task ValidateAsync(CancellationToken cancellationToken = default) => Task.CompletedTask;
 
     public Task StartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
