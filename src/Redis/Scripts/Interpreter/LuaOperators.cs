@@ -43,8 +43,14 @@ internal static class LuaOperators
     /// <summary>Precedes an assignment to a table. Each of <c>t[9]</c>, <c>t[17]</c>, <c>t[33]</c> and so on doubles the table.</summary>
     public static readonly LuaFunction ReserveSlot = NativeFunction.Create("[]", call =>
     {
-        if (call[0].TryRead(out LuaTable table))
-            call.Run.Budget.Reserve(table.GrowthFor(call.Has(1) ? call[1] : throw call.Run.Error("table index is nil")));
+        if (!call[0].TryRead(out LuaTable table))
+            return call.Return();
+        var key = call.Has(1) ? call[1] : throw call.Run.Error("table index is nil");
+        // The instruction replaces a present value in its place.
+        if (table.TryGetValue(key, out _))
+            call.Run.Budget.Reserve(0);
+        else
+            call.Run.Budget.ReserveGrowth(table, key);
         return call.Return();
     });
 

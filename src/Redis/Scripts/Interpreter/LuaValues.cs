@@ -60,24 +60,28 @@ internal static class LuaValues
         return (int)present;
     }
 
-    /// <summary>Estimates the bytes that an assignment allocates. Both parts of a table double when they are full.</summary>
+    /// <summary>Reserves the bytes that an assignment allocates. Both parts of a table double when they are full.</summary>
     /// <param name="capacity">The number of fields for which the table was created, if known.</param>
-    public static long GrowthFor(this LuaTable table, LuaValue key, int capacity = 0)
+    public static void ReserveGrowth(this ScriptBudget budget, LuaTable table, LuaValue key, int capacity = 0)
     {
-        const int MaxArrayGap = 4096, SmallCount = 256;
-        var (index, slots) = (key.AsIndex(), table.GetArraySpan().Length);
-        if (index > 0 && index <= slots + Math.Min(slots, MaxArrayGap))
+        const int MinSlots = 8, MaxArrayGap = 4096, SmallCount = 256, MovedBytes = 32;
+        var (index, slots, fields) = (key.AsIndex(), table.GetArraySpan().Length, LuaInternals.UsedFields(table));
+        if (index > 0 && index <= Math.Max(MinSlots, slots + Math.Min(slots, MaxArrayGap)))
         {
             // From its last slot on, the array also grows over the following indexes that the other part has.
             var last = index;
             while (last >= slots && !table[last + 1].IsNil())
                 last++;
-            return last <= slots ? 0 : (long)BitOperations.RoundUpToPowerOf2((uint)last) * SlotBytes;
+            budget.Spend(16L * (last - index));
+            // The move has a list with room for all fields.
+            budget.Reserve(last <= slots ? 0 : (long)BitOperations.RoundUpToPowerOf2((uint)last) * SlotBytes
+                + (long)BitOperations.RoundUpToPowerOf2((uint)fields) * MovedBytes);
         }
-
-        var fields = LuaInternals.UsedFields(table);
-        var isFull = fields >= Math.Max(SmallCount, capacity) && BitOperations.IsPow2(fields);
-        return isFull && !table.TryGetValue(key, out _) ? 2L * fields * FieldBytes : 0;
+        else
+        {
+            var isFull = fields >= Math.Max(SmallCount, capacity) && BitOperations.IsPow2(fields);
+            budget.Reserve(isFull && !table.TryGetValue(key, out _) ? 2L * fields * FieldBytes : 0);
+        }
     }
 
     /// <summary>Assigns a value without metamethods.</summary>
@@ -85,7 +89,7 @@ internal static class LuaValues
     {
         if (key.IsNil() || (key.Type == LuaValueType.Number && double.IsNaN(key.Read<double>())))
             throw run.Error(key.IsNil() ? "table index is nil" : "table index is NaN");
-        run.Budget.Reserve(table.GrowthFor(key, capacity));
+        run.Budget.ReserveGrowth(table, key, capacity);
         run.Budget.Spend(16);
         table[key] = value;
     }

@@ -27,6 +27,7 @@ public sealed class ScriptLimitTests
     [InlineData("return pcall(string.rep, 'abc', 1e15)")]
     [InlineData("local t = {} for i = 1, 1e9 do t[i] = i end")]
     [InlineData("local t = {} for i = 13, 23 do t[2 ^ i + 1] = 1 end for i = 1, 1e9 do t[i] = i end")]
+    [InlineData("local all = {} while true do local t = {} for i = 9, 1e5 do t[i] = 1 end t[8] = 1 all[t] = 1 end")]
     [InlineData("local t = {} for i = 1, 1e9 do t[-i] = i end")]
     [InlineData("local t while true do t = {next = t} end")]
     [InlineData("local m = {} while true do setmetatable({}, m) end")]
