@@ -193,6 +193,18 @@ public sealed class MemberDirectoryTests
         Assert.Equal(["n1", "n3", "n4"], (await cluster[0].Members.ListAsync()).Select(m => m.Name));
     }
 
+    [Fact]
+    public async Task Each_node_reports_the_end_of_a_drain()
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.StartAllAsync();
+        await (await cluster.JoinAsync("n4")).FirstReady.WithPatience();
+        await cluster[0].AwaitPeersAsync();
+        await cluster[0].Members.DrainAsync("n2");
+        for (var i = 0; i < 3; i++)
+            await cluster[i].AwaitMembersAsync(members => members[1] is { Draining: true, Votes: 0, DrainObstacle: null });
+    }
+
     /// <summary>Each group needs three voters, and a drained node cannot be one.</summary>
     [Fact]
     public async Task A_drained_node_cannot_replace_another_one()

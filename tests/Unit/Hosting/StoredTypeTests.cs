@@ -36,6 +36,10 @@ public sealed partial class StoredTypeTests
             Assert.Contains(text, Assert.Single(Check(type, options)), StringComparison.Ordinal);
     }
 
+    [Fact]
+    public void The_loss_in_a_case_of_a_union_is_reported() =>
+        Assert.Contains("(Amount)", Assert.Single(Check(typeof(Box<FieldOrCode>), JsonSerializerOptions.Web)), StringComparison.Ordinal);
+
     [Theory]
     [InlineData(typeof(Person))]
     [InlineData(typeof(Constructed))]
@@ -150,4 +154,6 @@ public sealed partial class StoredTypeTests
                 Enqueue(formatter(state, exception));
         }
     }
+
+    private union FieldOrCode(WithField, int);
 }

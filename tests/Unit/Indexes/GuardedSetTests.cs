@@ -140,9 +140,37 @@ public class GuardedSetTests
         await t.Tenant.Hash("p/hash").PutAsync("field", "1");
         var refusal = await Assert.ThrowsAsync<WrongValueException>(() => t.People.GuardAsync());
         Assert.Contains("has the kind Hash", refusal.Message, StringComparison.Ordinal);
+        using var declared = t.Node.Tenants.DeclareRecords("p/", PersonJson.Default.Person, set => set.Guard());
+        await Wait.UntilAsync(
+            () => t.Node.Tenants.Context.Problems.List().Exists(each => each.Reason.Contains(refusal.Message, StringComparison.Ordinal)));
         await t.Tenant.DeleteAsync(refusal.Key);
         await t.People.GuardAsync();
         await AssertGuardedAsync(t.Tenant);
+    }
+
+    [Fact]
+    public async Task A_tenant_has_up_to_256_guarded_sets()
+    {
+        await using var t = await IndexedTenant.StartAsync(hasIndexes: false);
+        for (var i = 0; i < 256; i++)
+            await t.Tenant.Records($"s{i}/", PersonJson.Default.Person).GuardAsync();
+        await Assert.ThrowsAsync<LimitExceededException>(() => t.People.GuardAsync());
+        Assert.True(await t.Tenant.Records("s7/", PersonJson.Default.Person).UnguardAsync());
+        await t.People.GuardAsync();
+        await AssertGuardedAsync(t.Tenant);
+    }
+
+    [Fact]
+    public async Task Below_level_7_a_declared_guard_delays_no_index_and_follows_the_upgrade()
+    {
+        await using var cluster = await TestCluster.StartAsync(1, o => (o.FoundingLevel, o.ManualUpgrade) = (6, true));
+        var node = cluster.Leader.Node;
+        using var declared = node.Tenants.DeclareRecords("p/", PersonJson.Default.Person, set => set.Guard().Index("age", person => person.Age));
+        var tenant = await node.Tenants.CreateAsync(Acme);
+        Assert.Single(await tenant.Records("p/", PersonJson.Default.Person).ListIndexesAsync());
+        await node.Members.UpgradeAsync();
+        await Wait.SimulatedAsync(TimeSpan.FromMinutes(2), default);
+        await AssertGuardedAsync(tenant);
     }
 
     [Fact]
