@@ -1,3 +1,5 @@
+using RaftKv.Hosting.Requests;
+
 namespace RaftKv.Hosting;
 
 /// <summary>
@@ -11,4 +13,10 @@ public sealed class CurrentTenant
     /// <summary>Its keys, collections, queues and locks.</summary>
     /// <remarks>After the tenant is dropped, calls throw <c>UnknownTenantException</c>, even if a new tenant has the name.</remarks>
     public required Tenant Tenant { get; init; }
+
+    /// <summary>Returns the name, an <c>@</c> and a number that no other tenant of the cluster has had, for names such as a hub's groups.</summary>
+    /// <remarks>The first call of a request or connection can need a read. Do not store the result: a restore can change the number.</remarks>
+    /// <exception cref="Tenants.UnknownTenantException">The tenant does not exist.</exception>
+    public async ValueTask<string> GetUniqueNameAsync(CancellationToken cancellationToken = default) =>
+        $"{Name}@{await Tenant.Client.Pin().FindPinnedIdAsync(cancellationToken).ConfigureAwait(false)}";
 }

@@ -223,6 +223,20 @@ public sealed class IdentityTenantTests
     }
 
     [Fact]
+    public async Task A_later_customer_with_the_same_name_has_another_unique_name()
+    {
+        await using var site = await Site.StartAsync();
+        var (tenants, former) = (site.Cluster.Nodes[0].Node.Tenants, site.Service.Get<CurrentTenant>("acme"));
+        var name = await former.GetUniqueNameAsync();
+        Assert.StartsWith("acme@", name, StringComparison.Ordinal);
+        Assert.Equal(name, await new CurrentTenant { Name = "acme", Tenant = tenants.Open("acme") }.GetUniqueNameAsync());
+        await tenants.DropAsync("acme");
+        await tenants.CreateAsync("acme");
+        Assert.Equal(name, await former.GetUniqueNameAsync());
+        Assert.NotEqual(name, await site.Service.Get<CurrentTenant>("acme").GetUniqueNameAsync());
+    }
+
+    [Fact]
     public async Task A_scheme_of_the_application_is_bound_only_for_the_users_of_a_customer()
     {
         await using var site = await Site.StartAsync();
