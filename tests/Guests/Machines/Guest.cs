@@ -112,9 +112,9 @@ internal sealed class Guest : IDisposable
     public async Task BootAsync()
     {
         var card = _options.Link is var (network, number) ? network.CardOf(number) : ["-nic", "none"];
-        // Westmere has what .NET needs. The wide vectors of later processors are slow to emulate.
+        // The precompiled code of .NET needs AVX2, which Haswell has.
         _emulator = ServerProcess.Start("qemu-system-x86_64", [
-            "-nodefaults", "-no-reboot", "-display", "none", "-accel", "tcg", "-cpu", "Westmere",
+            "-nodefaults", "-no-reboot", "-display", "none", "-accel", "tcg", "-cpu", "Haswell",
             "-smp", $"{_options.Processors}", "-m", $"{_options.MemoryMiB}", "-kernel", $"{_image}/kernel", "-initrd", $"{_image}/initrd",
             "-append", $"root=/dev/vda rw console=ttyS0 quiet mitigations=off panic=-1 net.ifnames=0 systemd.hostname={Name}",
             "-drive", $"file={InFolder("root.qcow2")},if=none,id=root,cache=unsafe", "-device", "virtio-blk-pci,drive=root",
