@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using Microsoft.AspNetCore.DataProtection;
 using Microsoft.AspNetCore.DataProtection.KeyManagement;
 using Microsoft.AspNetCore.DataProtection.KeyManagement.Internal;
@@ -34,7 +35,8 @@ public static class RaftKvDataProtectionBuilderExtensions
         return builder;
     }
 
-    private static IKeyRingProvider Watch(IServiceProvider services, Type original)
+    private static IKeyRingProvider Watch(
+        IServiceProvider services, [DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicConstructors)] Type original)
     {
         // The application can have chosen another repository afterwards.
         return services.GetRequiredService<IOptions<KeyManagementOptions>>().Value.XmlRepository is not DataProtectionKeys keys ? Create()
