@@ -57,8 +57,10 @@ internal sealed class MembershipKeeper(MemberDirectory directory, OpenNode node,
 
     public bool IsDue(KeeperRound round)
     {
-        if (_runtime.Meta.Leader != 0)
-            (_askAt, _hasSeenLeader) = (round.Now + LostAfter, true);
+        _hasSeenLeader = HasServed();
+        // A learner never campaigns, so it keeps a leader that has removed it.
+        if (_runtime.Meta.IsLeaderReachable)
+            _askAt = round.Now + LostAfter;
         return round.HasCatalogueChanged || ShouldAsk(round);
     }
 
