@@ -19,6 +19,9 @@ internal static class AuthCommands
     private const int MaxTokenBytes = 256;
     private const string Refused = "WRONGPASS invalid username-password pair or user is disabled.";
 
+    /// <summary>Logged in the place of a name that no tenant has. A client with exchanged settings sends its token as the name.</summary>
+    private const string UnknownTenant = "an unknown tenant";
+
     /// <summary>AUTH tenant token. AUTH token uses the default tenant, if the server requires a token.</summary>
     public static ReplyPlan Auth(RespSession session, RespArguments a, CommandSink sink)
     {
@@ -43,7 +46,7 @@ internal static class AuthCommands
         session.BeginAuthentication(tenant);
         if (!TenantDirectory.IsName(tenant) || token.Length > MaxTokenBytes)
         {
-            session.Server.Administration.AddRefusal(session.RemoteAddress, $"tenant {tenant}");
+            session.Server.Administration.AddRefusal(session.RemoteAddress, UnknownTenant);
             return ReplyPlan.Fail(Refused);
         }
 
@@ -70,7 +73,7 @@ internal static class AuthCommands
         {
             var expired = TokenGrant.FindExpired(claim.SignIn.Token, named, claim.Tenant, record, s.Server.WallTime);
             var name = (claim.SignIn.Grant ?? expired)?.Name;
-            s.Server.Administration.AddRefusal(s.RemoteAddress, $"tenant {claim.Tenant}", name, expired?.DescribeEnd());
+            s.Server.Administration.AddRefusal(s.RemoteAddress, record is null ? UnknownTenant : $"tenant {claim.Tenant}", name, expired?.DescribeEnd());
             s.Writer.Error(claim.SignIn.IsLimited ? Replies.TooManyLogins : expired is null ? Refused : $"WRONGPASS {expired.DescribeEnd()}");
             return true;
         }
