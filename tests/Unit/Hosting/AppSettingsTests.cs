@@ -90,6 +90,34 @@ public sealed class AppSettingsTests
         await host.StopAsync();
     }
 
+#pragma warning disable SYSLIB0066 // applications that were written for .NET 10 have such validators
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task The_application_s_own_startup_validator_sees_the_settings_wherever_it_is_registered(bool isRegisteredFirst)
+    {
+        await using var cluster = await StartClusterAsync();
+        await cluster.Tenant.PutAsync("settings:Shop:Limit", "7");
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Configuration.AddRaftKv("settings:");
+        // The host has its own validator before RaftKv is added, so RaftKv's takes no place from a later TryAdd.
+        Assert.Contains(builder.Services, service => service.ServiceType == typeof(IStartupValidator));
+        if (!isRegisteredFirst)
+            builder.Services.AddRaftKv(cluster.Nodes[0]);
+        builder.Services.AddSingleton<IStartupValidator, OwnValidator>().AddRaftKv(cluster.Nodes[0]).AddSingleton(Patient);
+        using var host = builder.Build();
+        Assert.Equal("7", (await Assert.ThrowsAsync<InvalidDataException>(() => host.StartAsync())).Message);
+        await host.StopAsync();
+    }
+
+    private sealed class OwnValidator(IConfiguration configuration) : IStartupValidator
+    {
+        private readonly string _limit = configuration["Shop:Limit"] ?? "no limit";
+
+        public void Validate() => throw new InvalidDataException(_limit);
+    }
+#pragma warning restore SYSLIB0066
+
     [Fact]
     public async Task The_application_s_own_node_starts_first_and_a_later_source_overrides_a_value_that_prevents_the_start()
     {

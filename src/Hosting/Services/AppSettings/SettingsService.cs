@@ -2,7 +2,6 @@ using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Options;
 using RaftKv.Engine;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Tenants;
@@ -26,17 +25,7 @@ internal sealed class SettingsService : IHostedService, IDisposable
             return;
         services.AddSingleton(Create);
         services.Insert(0, ServiceDescriptor.Singleton<IHostedService>(static provider => provider.GetRequiredService<SettingsService>()));
-#pragma warning disable SYSLIB0066 // the host asks for this service first, which creates all validators of options
-        var earlier = services.LastOrDefault(static service => !service.IsKeyedService && service.ServiceType == typeof(IStartupValidator));
-        services.AddSingleton(provider =>
-        {
-            provider.GetRequiredService<SettingsService>();
-            // Without a validator, the host expects null.
-            return earlier is null ? provider.GetServices<IAsyncStartupValidator>().OfType<IStartupValidator>().FirstOrDefault()!
-                : (IStartupValidator)(earlier.ImplementationInstance ?? earlier.ImplementationFactory?.Invoke(provider)
-                    ?? ActivatorUtilities.CreateInstance(provider, earlier.ImplementationType!));
-        });
-#pragma warning restore SYSLIB0066
+        ValidatorHook.AddTo(services, static provider => provider.GetRequiredService<SettingsService>());
     }
 
     public Task StartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
