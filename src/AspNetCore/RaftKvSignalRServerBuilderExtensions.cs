@@ -32,7 +32,9 @@ public static class RaftKvSignalRServerBuilderExtensions
     public static ISignalRServerBuilder AddCurrentTenant(this ISignalRServerBuilder signalR)
     {
         ArgumentNullException.ThrowIfNull(signalR);
-        signalR.Services.TryAddSingleton<ConnectionTenants>();
+        if (!signalR.Services.Any(static service => service.ServiceType == typeof(ConnectionTenants)))
+            signalR.Services.AddSingleton<ConnectionTenants>().Configure<HubOptions>(static options => options.AddFilter<ConnectionLogins>());
+        signalR.Services.TryAddSingleton<ConnectionLogins>();
         signalR.Services.Replace(ServiceDescriptor.Singleton(typeof(HubConnectionHandler<>), typeof(TenantConnectionHandler<>)));
         return signalR;
     }

@@ -73,6 +73,7 @@ public static class RaftKvIdentityBuilderExtensions
         });
         builder.Services.AddHttpContextAccessor()
             .AddSingleton<IAuthorizationHandler, TenantAuthorization<TUser>>()
+            .AddSingleton<ILoginCheck, TenantAuthorization<TUser>>()
             .AddSingleton<IValidateOptions<CookieAuthenticationOptions>, TenantTickets>()
             .AddSingleton<IValidateOptions<BearerTokenOptions>, TenantTickets>();
         return builder;

@@ -13,7 +13,8 @@ namespace RaftKv.Identity;
 
 /// <summary>Fails each policy of an endpoint unless the request's final user belongs to the request's tenant.</summary>
 /// <remarks>Invariant: a tenant that was decided before the last scheme ran serves no user of another (<c>IdentityTenantTests</c>).</remarks>
-internal sealed class TenantAuthorization<TUser>(IHttpContextAccessor requests, IOptions<IdentityOptions> identity) : IAuthorizationHandler
+internal sealed class TenantAuthorization<TUser>(IHttpContextAccessor requests, IOptions<IdentityOptions> identity)
+    : IAuthorizationHandler, ILoginCheck
     where TUser : RaftKvUser
 {
     public async Task HandleAsync(AuthorizationHandlerContext context)
@@ -35,7 +36,8 @@ internal sealed class TenantAuthorization<TUser>(IHttpContextAccessor requests, 
         {
             context.Fail(new(this, "With this user, the resolver does not name the tenant of the request."));
         }
-        else if (origins is [var origin] && TenantScope.Probe(http.RequestServices) == origin && !await HasUserAsync(http, context.User))
+        else if (origins is [var origin] && TenantScope.Probe(http.RequestServices) == origin
+            && !await HasUserAsync(http.RequestServices, origin, context.User, http.RequestAborted))
         {
             context.Fail(new(this, "The tenant does not have the user of the login."));
             var scheme = http.Features.Get<IAuthenticateResultFeature>()?.AuthenticateResult?.Ticket?.AuthenticationScheme;
@@ -44,15 +46,15 @@ internal sealed class TenantAuthorization<TUser>(IHttpContextAccessor requests, 
         }
     }
 
-    /// <summary>A ticket has only the name of its tenant. After a drop or a restore, that can be the name of another customer.</summary>
-    private async Task<bool> HasUserAsync(HttpContext http, ClaimsPrincipal login)
+    /// <remarks>A ticket has only the name of its tenant. After a drop or a restore, that can be the name of another customer.</remarks>
+    public async Task<bool> HasUserAsync(IServiceProvider scope, string tenant, ClaimsPrincipal login, CancellationToken cancellationToken)
     {
-        var (claims, users) = (identity.Value.ClaimsIdentity, http.RequestServices.GetRequiredService<IUserStore<TUser>>());
+        var (claims, users) = (identity.Value.ClaimsIdentity, scope.GetRequiredService<IUserStore<TUser>>());
         try
         {
-            foreach (var own in login.Identities.Where(each => TenantStamps.FindOrigins(new(each), identity.Value).Any()))
+            foreach (var own in login.Identities.Where(each => TenantStamps.FindOrigins(new(each), identity.Value).Contains(tenant)))
             {
-                var user = own.FindFirst(claims.UserIdClaimType) is { } id ? await users.FindByIdAsync(id.Value, http.RequestAborted) : null;
+                var user = own.FindFirst(claims.UserIdClaimType) is { } id ? await users.FindByIdAsync(id.Value, cancellationToken) : null;
                 if (user is null || !TenantStamps.AreOfOneUser(user.SecurityStamp, own.FindFirst(claims.SecurityStampClaimType)?.Value))
                     return false;
             }

@@ -18,6 +18,9 @@ internal sealed class ConnectionTenants(IServiceProvider services, IUserIdProvid
     private readonly IServiceScopeFactory _scopes = services.GetRequiredService<IServiceScopeFactory>();
     private readonly bool _hasResolver = TenantScope.HasResolver(services);
 
+    /// <summary>Tenant of the connection whose code is running; null if it has none.</summary>
+    public CurrentTenant? Current => _running.Value?.Tenant;
+
     /// <summary>Call it in the asynchronous method that runs the connection, with a token that fires at the end of that method.</summary>
     public void BeginConnection(CancellationToken ended) => _running.Value = new(ended);
 
@@ -31,7 +34,7 @@ internal sealed class ConnectionTenants(IServiceProvider services, IUserIdProvid
     }
 
     /// <summary>Without a tenant, the scope asks the resolver itself. So only a hub that needs a tenant gets the resolver's exception.</summary>
-    public IServiceScope CreateScope() => _running.Value?.Tenant is { } tenant ? TenantScope.Create(services, tenant) : _scopes.CreateScope();
+    public IServiceScope CreateScope() => Current is { } tenant ? TenantScope.Create(services, tenant) : _scopes.CreateScope();
 
     /// <summary>SignalR asks for the id again in the request that refreshes a login, and refuses the refresh after an exception.</summary>
     private void CheckRefresh(Running running, ClaimsPrincipal user)

@@ -23,7 +23,7 @@ internal sealed class HubSocket(string url, HttpTransportType transport) : IDisp
     /// <summary>Begins the transport and completes the handshake.</summary>
     public async Task ConnectAsync()
     {
-        using var negotiated = await _http.PostAsync(new Uri($"{url}/negotiate?negotiateVersion=1"), null);
+        using var negotiated = await _http.PostAsync(new Uri($"{url}/negotiate?negotiateVersion=1&customer={Customer}"), null);
         _token = (string)JsonNode.Parse(await negotiated.Content.ReadAsStringAsync())!["connectionToken"]!;
         if (transport == HttpTransportType.WebSockets)
         {
@@ -56,10 +56,12 @@ internal sealed class HubSocket(string url, HttpTransportType transport) : IDisp
     /// <summary>Calls a method of the hub. Returns its result, or the error of the call or of the connection.</summary>
     public async Task<string> InvokeAsync(string method)
     {
-        await SendAsync($$"""{"type":1,"invocationId":"1","target":"{{method}}","arguments":[]}""");
+        await SendCallAsync(method);
         var answer = await ReadAsync();
         return (string)(answer["result"] ?? answer["error"])!;
     }
+
+    public Task SendCallAsync(string method) => SendAsync($$"""{"type":1,"invocationId":"1","target":"{{method}}","arguments":[]}""");
 
     /// <summary>Returns the next message that is no ping.</summary>
     public async Task<JsonNode> ReadAsync()
