@@ -52,7 +52,8 @@ public sealed class NamesakeRestoreTests : IAsyncLifetime
         var report = await RestoreAsync(new() { Replace = true });
         Assert.Equal(data, (await Node.Tenants.Open(Name).GetAsync("data"))?.Text);
         Assert.Equal(tokens, (await Node.Tenants.DescribeAsync(Name)).Tokens);
-        Assert.Equal(notice, report.Notices.SingleOrDefault()?[..(notice?.Length ?? 0)]);
+        Assert.Equal(tokens, report.Notices.Count(NamesTokens));
+        Assert.Equal(notice, report.Notices.SingleOrDefault(text => !NamesTokens(text))?[..(notice?.Length ?? 0)]);
         Assert.Equal(notice != LeftOut, report.Tenants.Any(tenant => tenant.Name == Name));
         Assert.Null(await Node.DefaultTenant.GetAsync("later"));
     }
@@ -63,7 +64,8 @@ public sealed class NamesakeRestoreTests : IAsyncLifetime
         await RunAsync("drop");
         await RunAsync("create");
         var report = await RestoreAsync(new() { Tenants = [Name], Replace = true });
-        Assert.StartsWith(Replaced, Assert.Single(report.Notices), StringComparison.Ordinal);
+        Assert.StartsWith(Replaced, Assert.Single(report.Notices, text => !NamesTokens(text)), StringComparison.Ordinal);
+        Assert.Single(report.Notices, NamesTokens);
         Assert.Equal("old", (await Node.Tenants.Open(Name).GetAsync("data"))?.Text);
     }
 
@@ -89,6 +91,8 @@ public sealed class NamesakeRestoreTests : IAsyncLifetime
             return new(Node.Executor, Node.Tenants.RoutesOfDatabase(Name, record!.Id, 3), CommandLimits.Default, Node.Options.RequestTimeout);
         }
     }
+
+    private static bool NamesTokens(string notice) => notice.Contains($": {Name}#", StringComparison.Ordinal);
 
     private static Task<Cluster> StartAsync() => Cluster.StartAsync(1, options => options.RequestTimeout = TimeSpan.FromMinutes(1));
 

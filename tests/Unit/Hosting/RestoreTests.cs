@@ -39,7 +39,7 @@ public sealed class RestoreTests : IDisposable
         Assert.Equal(["default", "orders"], report.Tenants.Select(t => t.Name));
         Assert.Equal([21, 40], report.Tenants.Select(t => t.Keys));
         Assert.Equal(backup.Time, report.Time);
-        Assert.Empty(report.Notices);
+        Assert.Matches("^Tenant orders has these access tokens of the backup.*: orders#2bb80d53.$", Assert.Single(report.Notices));
         await AssertRestoredAsync();
     }
 
@@ -76,10 +76,10 @@ public sealed class RestoreTests : IDisposable
     {
         await RestoreAsync(CreateBackup(), new RestoreOptions { Tenants = ["default"], As = "copy" });
         Assert.Equal("default7", (await _tenants.Open("copy").GetAsync("k7"))?.Text);
-        var report = await RestoreAsync(CreateBackup(), new RestoreOptions { Tenants = ["orders"], As = "default" });
+        var report = await RestoreAsync(CreateBackup(), new RestoreOptions { Tenants = ["orders"], As = "default", CopyTokens = true });
         Assert.Equal(20, await CountAsync(_tenants.Open("default")));
         Assert.Equal("v7", (await _tenants.Open("default").GetAsync("k7"))?.Text);
-        Assert.Contains("quota", Assert.Single(report.Notices), StringComparison.Ordinal);
+        Assert.Collection(report.Notices, first => Assert.Matches("quota", first), second => Assert.Matches("default#2bb80d53", second));
         Assert.NotNull(await _tenants.Parts.Tokens.FindTokenAsync("secret", "default", isLocal: false, default));
     }
 

@@ -70,7 +70,12 @@ public sealed class BackupTests : IDisposable
         await using var other = await TestCluster.StartAsync(1);
         var node = other.Nodes[0].Node;
         stream.Position = 0;
-        Assert.Empty((await node.RestoreAsync(stream)).Notices);
+        Assert.Equal(
+            [
+                "Tenant default has these access tokens of the backup, also any removed since: main.",
+                "Tenant orders has these access tokens of the backup, also any removed since: report.",
+            ],
+            (await node.RestoreAsync(stream)).Notices);
         var grant = await node.Tenants.Parts.Tokens.FindTokenAsync(reader, "orders", isLocal: false, default);
         var known = await node.Tenants.Parts.Tokens.ListTokensAsync(default);
         Assert.Equal(("report", TokenRole.ReadOnly, "orders"), (grant!.Name, grant.Role, grant.Tenant));
@@ -80,11 +85,41 @@ public sealed class BackupTests : IDisposable
 
         // Their names are unique in the cluster, so a copy beside the original has none of them.
         stream.Position = 0;
-        var report = await node.RestoreAsync(stream, new RestoreOptions { Tenants = ["orders"], As = "copy" });
+        var report = await node.RestoreAsync(stream, new RestoreOptions { Tenants = ["orders"], As = "copy", CopyTokens = true });
         Assert.Equal("Tokens whose names or texts are in use were left out: report.", Assert.Single(report.Notices));
         Assert.Equal("orders", (await node.Tenants.Parts.Tokens.FindTokenAsync(reader, "copy", isLocal: false, default))?.Tenant);
         await node.Tenants.DropAsync("orders");
         Assert.Null(await node.Tenants.Parts.Tokens.FindTokenAsync(reader, "orders", isLocal: false, default));
+    }
+
+    [Theory]
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    public async Task A_tenant_under_another_name_gets_removed_tokens_only_on_request_and_names_each(bool copiesTokens, bool replaces)
+    {
+        await using var cluster = await TestCluster.StartAsync(1);
+        var (node, tokens) = (cluster.Nodes[0].Node, cluster.Nodes[0].Node.Tenants.Parts.Tokens);
+        await node.Tenants.CreateAsync("orders");
+        List<string> texts = [await node.Tenants.CreateTokenAsync("orders")];
+        for (var i = 0; i < 11; i++)
+            texts.Add(await tokens.CreateTokenAsync($"stolen-{i}", TokenRole.ReadWrite, "orders", null, default));
+        using var stream = new MemoryStream();
+        await node.BackupAsync(stream);
+        await node.Tenants.RevokeTokensAsync("orders");
+        if (replaces)
+            await node.Tenants.CreateAsync("copy");
+
+        stream.Position = 0;
+        var report = await node.RestoreAsync(stream, new() { Tenants = ["orders"], As = "copy", CopyTokens = copiesTokens, Replace = replaces });
+        foreach (var text in texts)
+            Assert.Equal(copiesTokens, await tokens.FindTokenAsync(text, "copy", isLocal: false, default) is not null);
+        var names = string.Join(", ", (await tokens.ListTokensAsync(default)).Select(token => token.Name));
+        Assert.StartsWith(
+            copiesTokens ? $"Tenant copy has these access tokens of the backup, also any removed since: {names}." : "Tenant copy got no access tokens",
+            Assert.Single(report.Notices),
+            StringComparison.Ordinal);
     }
 
     /// <summary>A restore and the retention of the archive must tell them apart.</summary>

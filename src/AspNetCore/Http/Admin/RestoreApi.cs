@@ -10,7 +10,7 @@ namespace RaftKv.AspNetCore.Http;
 
 /// <summary>
 /// Restores: POST /v1/restores with a backup as the body. tenant=NAME (also repeated) chooses tenants, and as=NAME gives one of them another
-/// name. replace=true replaces existing tenants. rate=BYTES limits the rate.
+/// name, and copyTokens=true also its tokens. replace=true replaces existing tenants. rate=BYTES limits the rate.
 /// GET /v1/restores/ID returns the progress of the restore with the parameter id=ID.
 /// Errors: 409 if the backup is damaged or does not fit, 503 if this node stops. Nothing of the backup is left then.
 /// </summary>
@@ -33,6 +33,7 @@ internal sealed class RestoreApi(RestoreBackup restore)
                 [
                     new("tenant", typeof(string), "Name of a tenant in the backup; repeat it for several. Defaults to all tenants."),
                     new("as", typeof(string), "Another name for the tenant, if one is chosen."),
+                    new("copyTokens", typeof(bool), "True to give a tenant with another name the tokens of the backup, also removed ones."),
                     new("replace", typeof(bool), "True to replace tenants that exist. Their data stays if the restore fails."),
                     new("allowIncomplete", typeof(bool), "True to accept a backup that lacks the keys of a group that was given up."),
                     new("rate", typeof(long), "Maximum bytes that are loaded in a second; 1,000,000 or more. Defaults to no limit."),
@@ -75,6 +76,7 @@ internal sealed class RestoreApi(RestoreBackup restore)
                 {
                     Tenants = [.. query["tenant"].OfType<string>()],
                     As = query["as"] is [{ Length: > 0 } name] ? name : null,
+                    CopyTokens = ApiResponse.IsTrue(context, "copyTokens"),
                     Replace = ApiResponse.IsTrue(context, "replace"),
                     AllowIncomplete = ApiResponse.IsTrue(context, "allowIncomplete"),
                     MaxBytesPerSecond = RateOf(query["rate"]),

@@ -78,7 +78,9 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
 
         var size = RestoreSize.Announced(backup.Header, backup.Tenants, [.. plan.Select(p => p.Source)]);
         var reporter = new RestoreReporter(options.Progress, size, _clock);
-        var planned = plan.Select(p => TenantOrigins.WithOrigin(p.Target, backup.Header.Cluster, options)).ToList();
+        var withholdsTokens = options is { Renames: true, CopyTokens: false };
+        var planned = plan.Select(p => withholdsTokens ? p.Target.WithoutTokens() : p.Target)
+            .Select(target => TenantOrigins.WithOrigin(target, backup.Header.Cluster, options)).ToList();
         var restore = await BeginAfterMovesAsync(planned, backup.Header, options, reporter, cancellationToken).ConfigureAwait(false);
         var renewal = new RestoreRenewal(_parts.Records, restore, reporter, _clock, cancellationToken);
         await using var renewing = renewal.ConfigureAwait(false);
@@ -152,7 +154,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
                 .. loads.Where(load => load.Target.Database == 0 && load.Target.Name != load.Source.Name && load.Imports.Any(i => i.HasQueues))
                     .Select(load => $"Tenant {load.Target.Name} has a copy of the queues of {load.Source.Name}. Workers for all tenants "
                         + "handle these messages too, unless their TenantFilter leaves the tenant out."),
-                .. RestorePlan.DescribeLeftOut(leftOut),
+                .. RestorePlan.DescribeTokens(restore.Tenants, leftOut, withholdsTokens ? plan.Select(p => p.Target) : []),
             ],
         };
     }

@@ -12,6 +12,12 @@ public sealed class RestoreOptions
     public string? As { get; init; }
 
     /// <summary>
+    /// True to give a tenant with <see cref="As">another name</see> the access tokens of the backup, also those that were removed since.
+    /// Defaults to false: it gets none.
+    /// </summary>
+    public bool CopyTokens { get; init; }
+
+    /// <summary>
     /// Chooses the last restore point of a path up to this time. A time in whole seconds includes its second. Defaults to the newest one.
     /// </summary>
     public DateTimeOffset? At { get; init; }

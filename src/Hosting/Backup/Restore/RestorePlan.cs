@@ -124,11 +124,28 @@ internal static class RestorePlan
                 + "some groups have several of them.";
     }
 
-    /// <summary>Describes tokens that were not restored, because the cluster has others with their names or texts.</summary>
-    public static IEnumerable<string> DescribeLeftOut(IReadOnlyList<string> tokens) => tokens.Count == 0 ? [] :
-    [
-        $"Tokens whose names or texts are in use were left out: {Listed(tokens)}.",
-    ];
+    /// <summary>Names every token that a restore has brought back, and describes those that it has not.</summary>
+    /// <param name="restored">The tenants with the tokens that the commit was to write.</param>
+    /// <param name="leftOut">Tokens whose names or texts other tokens of the cluster have.</param>
+    /// <param name="withheld">Tenants that got another name and no tokens, with those of the backup.</param>
+    public static IEnumerable<string> DescribeTokens(
+        IEnumerable<RestoredTenant> restored, IReadOnlyList<string> leftOut, IEnumerable<RestoredTenant> withheld)
+    {
+        foreach (var tenant in restored)
+        {
+            if (tenant.TokenNames.Except(leftOut).Order(StringComparer.Ordinal).ToList() is [_, ..] names)
+                yield return $"Tenant {tenant.Name} has these access tokens of the backup, also any removed since: {string.Join(", ", names)}.";
+        }
+
+        foreach (var tenant in withheld.Where(static tenant => tenant.TokenNames.Any()))
+        {
+            yield return $"Tenant {tenant.Name} got no access tokens of the backup, because it has another name. Create new ones, or restore it "
+                + "with --copy-tokens (RestoreOptions.CopyTokens, or copyTokens=true over HTTP).";
+        }
+
+        if (leftOut.Count > 0)
+            yield return $"Tokens whose names or texts are in use were left out: {Listed(leftOut)}.";
+    }
 
     private static (long, long, long, long, int, int, int) LimitsOf(TenantRecord record) =>
         (record.MaxBytes, record.MaxKeys, record.MaxElements, record.MaxValueBytes, record.MaxOperationsPerSecond, record.MaxConnections,

@@ -9,7 +9,10 @@ public sealed class RestoreReport
     /// <summary>The restored tenants.</summary>
     public IReadOnlyList<RestoredTenantReport> Tenants { get; init; } = [];
 
-    /// <summary>Tenants that only share their name with one in the backup, and settings that do not fit the cluster. One item each.</summary>
+    /// <summary>
+    /// Tenants that only share their name with one in the backup, settings that do not fit the cluster, and the access tokens that a tenant
+    /// has got from the backup. One item each.
+    /// </summary>
     public IReadOnlyList<string> Notices { get; init; } = [];
 }
 

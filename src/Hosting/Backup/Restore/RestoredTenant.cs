@@ -24,6 +24,12 @@ internal sealed record RestoredTenant(string Tenant, int Database, TenantRecord 
 
     /// <summary>Name in the catalogue.</summary>
     public string Name => Database == 0 ? Tenant : TenantDatabase.NameOf(Tenant, Owner, Database);
+
+    /// <summary>Names of the tokens of both kinds, as the list of tokens shows them.</summary>
+    public IEnumerable<string> TokenNames =>
+        Database == 0 ? Tokens.Select(token => token.Record.Name).Concat(Record.TokenHashes.Select(hash => TokenGrant.NameOf(Tenant, hash))) : [];
+
+    public RestoredTenant WithoutTokens() => this with { Tokens = [], Record = Record with { TokenHashes = [] } };
 }
 
 /// <summary>A restore that has begun.</summary>

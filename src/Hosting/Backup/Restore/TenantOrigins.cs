@@ -61,7 +61,7 @@ internal sealed record TenantOrigins(string Cluster, IReadOnlyList<string> Ances
     /// </summary>
     public RestoredTenant WithoutOwnTokens(RestoredTenant tenant, string source) =>
         source == Cluster && tenant.Replaced is { } present && IsSame(new(tenant.Name, present.Id, OriginOf(present, Cluster)), tenant.Record, source)
-            ? tenant with { Tokens = [], Record = tenant.Record with { TokenHashes = [] } } : tenant;
+            ? tenant.WithoutTokens() : tenant;
 
     private static string OriginOf(TenantRecord record, string cluster) =>
         record.Origin ?? string.Create(CultureInfo.InvariantCulture, $"{cluster}/{record.Id}");

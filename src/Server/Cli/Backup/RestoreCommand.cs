@@ -30,6 +30,10 @@ internal static class RestoreCommand
             Description = "Restores only this tenant, with its databases; can be repeated", HelpName = "NAME",
         };
         var name = new Option<string?>("--as") { Description = "Gives the restored tenant another name", HelpName = "NAME" };
+        var tokens = new Option<bool>("--copy-tokens")
+        {
+            Description = "With --as, gives the tenant the access tokens of the backup, also those that were removed since. By default it gets none",
+        };
         var time = new Option<string?>("--at")
         {
             Description = "Restores the last moment up to this time, for example '2026-12-22 18:00' (local time), 2026-12-22T18:00Z or "
@@ -63,13 +67,15 @@ internal static class RestoreCommand
               raftkv restore /backups --tenant orders --at "10m ago" --replace
             """)
         {
-            source, tenants, name, time, cluster, replace, yes, rate, key, endpoint, json,
+            source, tenants, name, tokens, time, cluster, replace, yes, rate, key, endpoint, json,
         };
         command.SetAction(async parsed =>
         {
             var (chosen, other) = (parsed.GetValue(tenants) ?? [], parsed.GetValue(name));
             if (other is not null && chosen.Length != 1)
                 throw CommandLineException.Usage("--as needs one --tenant, which gets the name");
+            if (other is null && parsed.GetValue(tokens))
+                throw CommandLineException.Usage("--copy-tokens needs --as; only a tenant with another name gets no tokens by default");
             if (parsed.GetValue(rate) is { } limit and < BackupOptions.MinBytesPerSecond)
                 throw CommandLineException.Usage($"--rate is {limit}; allowed: 1MB or more");
             var target = new Target(
@@ -77,7 +83,10 @@ internal static class RestoreCommand
                 [.. chosen.Select(UrlNames.Tenant)],
                 other is null ? null : UrlNames.Tenant(other),
                 parsed.GetValue(rate) ?? 0,
-                parsed.GetValue(replace));
+                parsed.GetValue(replace))
+            {
+                CopiesTokens = parsed.GetValue(tokens),
+            };
             var until = parsed.GetValue(time) is { } text ? PointInTime.Parse(text, DateTimeOffset.Now) : (DateTimeOffset?)null;
             if (target.Replaces && Confirmation.IsNeeded(parsed, yes))
             {
@@ -244,9 +253,11 @@ internal static class RestoreCommand
     /// <summary>The node that restores, and the parameters of its request.</summary>
     private sealed record Target(string Endpoint, IReadOnlyList<string> Tenants, string? As, long Rate, bool Replaces, bool IsIncomplete = false)
     {
+        public bool CopiesTokens { get; init; }
+
         public string PathOf(string id) =>
             $"/v1/restores?id={id}&rate={Rate}{string.Concat(Tenants.Select(t => $"&tenant={t}"))}{(As is null ? "" : $"&as={As}")}"
-            + (Replaces ? "&replace=true" : "") + (IsIncomplete ? "&allowIncomplete=true" : "");
+            + (Replaces ? "&replace=true" : "") + (IsIncomplete ? "&allowIncomplete=true" : "") + (CopiesTokens ? "&copyTokens=true" : "");
     }
 
     /// <summary>A body that is written while it is sent.</summary>

@@ -94,7 +94,8 @@ public sealed class RestoredSettingsTests
     [InlineData(10, "1, 2, 3, 4, 5, 6, 7, 8, 9, 10.")]
     [InlineData(11, "1, 2, 3, 4, 5, 6, 7, 8, 9, 10 and 1 more.")]
     public void A_notice_names_ten_tokens(int count, string? names) =>
-        Assert.Equal(names, RestorePlan.DescribeLeftOut([.. Enumerable.Range(1, count).Select(i => $"{i}")]).SingleOrDefault()?.Split(": ")[1]);
+        Assert.Equal(
+            names, RestorePlan.DescribeTokens([], [.. Enumerable.Range(1, count).Select(i => $"{i}")], []).SingleOrDefault()?.Split(": ")[1]);
 
     [Theory]
     [InlineData(1, 1)]

@@ -18,7 +18,7 @@ public sealed class RestoreCommandTests : IDisposable
     private readonly SteppedTime _clock = new(new DateTimeOffset(new DateTime(2026, 5, 4, 10, 0, 0, DateTimeKind.Local)).ToUniversalTime());
 
     private readonly List<BackupHeader> _restored = [];
-    private readonly List<bool> _replaces = [];
+    private readonly List<bool> _replaces = [], _copiesTokens = [];
     private readonly MemoryCuts _cuts;
 
     public RestoreCommandTests()
@@ -53,6 +53,17 @@ public sealed class RestoreCommandTests : IDisposable
         Assert.Equal((ExitCode.Ok, ""), await RunAsync(node));
         Assert.Equal((ExitCode.Ok, ""), await RunAsync(node, "--replace", "--yes"));
         Assert.Equal([false, true], _replaces);
+    }
+
+    [SkippableFact]
+    public async Task The_node_gives_a_copy_the_tokens_only_with_the_flag()
+    {
+        await using var node = await StartAsync();
+        await WriteAsync(0xa1);
+        Assert.Equal((ExitCode.Ok, ""), await RunAsync(node, "--tenant", "orders", "--as", "copy"));
+        Assert.Equal((ExitCode.Ok, ""), await RunAsync(node, "--tenant", "orders", "--as", "copy", "--copy-tokens"));
+        Assert.Equal(ExitCode.Usage, (await RunAsync(node, "--copy-tokens")).ExitCode);
+        Assert.Equal([false, true], _copiesTokens);
     }
 
     [SkippableFact]
@@ -167,6 +178,7 @@ public sealed class RestoreCommandTests : IDisposable
         Restore = async (stream, options, cancellation) =>
         {
             _replaces.Add(options.Replace);
+            _copiesTokens.Add(options.CopyTokens);
             using var backup = await BackupReader.OpenAsync(stream, "the backup", null, cancellation);
             while (await backup.ReadAsync(cancellation))
             {
