@@ -19,6 +19,9 @@ internal sealed class MemberAdmission(MemberRecords records, MemberRemoval remov
     /// <summary>The empty nodes that wait for the places of members.</summary>
     public Applicants Applicants { get; } = new(link);
 
+    /// <summary>Null if the node checks no tokens.</summary>
+    public TokenRemovals? TokenRemovals { get; set; }
+
     private OpenNode Node => link.Node;
 
     /// <summary>Answers a node that joins or searches its cluster, or a member that asks for the current members.</summary>
@@ -88,6 +91,8 @@ internal sealed class MemberAdmission(MemberRecords records, MemberRemoval remov
             throw new MembershipException("it is not the member that is known by its number");
         if (ask.Skip is { } skip)
             return new JoinAnswer(RefusesSkip: !SkipCheck.IsAllowedBy(runtime, skip));
+        if (ask.RemovedTokens is { } name && TokenRemovals is { } removals)
+            return new JoinAnswer(ConfirmedBy: await removals.ConfirmAsync(name, cancellationToken).ConfigureAwait(false) ? identity.Number : 0);
         if (ask.IsStopping && Node.DescribeWork() is var work)
             return new JoinAnswer(IsFinishingJobs: work == InstanceWork.Finishing, Work: work);
         if (ask.Removes == identity.Number)

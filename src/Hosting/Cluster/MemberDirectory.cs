@@ -4,6 +4,7 @@ using RaftKv.Consensus.Placement;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting.Cluster;
 
@@ -45,6 +46,13 @@ public sealed class MemberDirectory
     internal MemberAdmission Admission { get; }
 
     private OpenNode Node => _link.Node;
+
+    /// <summary>Lets the tokens of this node follow its election timeout, and exchange their removals with the other members.</summary>
+    internal void Connect(TenantTokens tokens, RaftKvOptions options, ClientClock clock)
+    {
+        Admission.TokenRemovals = new TokenRemovals(tokens, _link, options, clock);
+        (tokens.Announcer, tokens.Confirmations.ElectionTimeout) = (Admission.TokenRemovals.AnnounceAsync, options.ElectionTimeout);
+    }
 
     /// <summary>Lists the members in the order of their numbers.</summary>
     public async Task<IReadOnlyList<MemberDescription>> ListAsync(CancellationToken cancellationToken = default)

@@ -24,6 +24,7 @@ namespace RaftKv.Hosting.Node;
 /// <param name="IsStopping">True if the asking member is about to stop.</param>
 /// <param name="Zone">Zone of the joining node; null for none.</param>
 /// <param name="Claims">Name of the member that the asking member expects at the receiver's address, if it only tells that; otherwise null.</param>
+/// <param name="RemovedTokens">Name of a removed token, or of a tenant whose tokens were revoked; otherwise null.</param>
 internal sealed record JoinRequest(
     string Name,
     string Address,
@@ -42,7 +43,8 @@ internal sealed record JoinRequest(
     GroupEntry? Skip = null,
     bool IsStopping = false,
     string? Zone = null,
-    string? Claims = null)
+    string? Claims = null,
+    string? RemovedTokens = null)
 {
     /// <summary>Returns the request of a <see cref="ClusterSearch"/>. Earlier versions refuse its empty name, and change nothing.</summary>
     public static JoinRequest ForSearch(Candidate self, ulong incarnation) => new("", "", Candidate: self, Incarnation: incarnation);
@@ -63,10 +65,11 @@ internal sealed record Candidate(string Name, string Address, bool CanFound = fa
 /// <c>HasRestoreFrom</c> is true if that node has the option of an initial restore.
 /// <c>HasNoVote</c> is true if the member with the name of the asking node votes in no group. <c>WaitedSeconds</c> is the time for which an
 /// empty node has asked for the place of that member. Versions up to 0.6 set neither.
-/// Six fields answer a member. <c>Sender</c> is the answering node with its present address. <c>DrainMs</c> is the time for which it still
+/// Seven fields answer a member. <c>Sender</c> is the answering node with its present address. <c>DrainMs</c> is the time for which it still
 /// wants to serve its clients before its removal. <c>Remembered</c> is its knowledge of the asking member. <c>RefusesSkip</c> is true if its
 /// replica has not halted at the entry. <c>Work</c> answers a stopping member. Version 0.5 knows only <c>IsFinishingJobs</c>, which
-/// stands for <see cref="InstanceWork.Finishing"/>.
+/// stands for <see cref="InstanceWork.Finishing"/>. <c>ConfirmedBy</c> is the number of the answering node if it has ended the removed
+/// tokens. Versions up to 0.6 never set it.
 /// </remarks>
 internal sealed record JoinAnswer(
     string? Refusal = null,
@@ -89,7 +92,8 @@ internal sealed record JoinAnswer(
     bool IsFounded = false,
     bool HasRestoreFrom = false,
     bool HasNoVote = false,
-    int WaitedSeconds = 0);
+    int WaitedSeconds = 0,
+    ulong ConfirmedBy = 0);
 
 /// <summary>An entry in the log of a group.</summary>
 internal sealed record GroupEntry(uint Group, ulong Index);

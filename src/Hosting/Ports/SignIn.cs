@@ -58,7 +58,7 @@ internal sealed class SignIn
     /// <summary>Ends the check, and reads the catalogue if necessary. Returns <see cref="Grant"/>.</summary>
     /// <param name="stored">The tokens of the catalogue; null if there are none.</param>
     /// <param name="tenant">Tenant that the client wants to use; null for none.</param>
-    /// <param name="trustsReplica">True if this node's replica suffices. It needs no leader, but may have missed a revocation.</param>
+    /// <param name="trustsReplica">True if this node's replica suffices while no leader is reachable, for a token that is still confirmed.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <exception cref="UnavailableException">The meta group did not answer, so the token may be valid.</exception>
     public async Task<TokenGrant?> CompleteAsync(TenantTokens? stored, string? tenant, bool trustsReplica, CancellationToken cancellationToken)
@@ -66,11 +66,15 @@ internal sealed class SignIn
         if (Grant is not null || IsRefused || stored is null)
             return Complete(null);
         var text = Encoding.UTF8.GetString(Token);
-        var found = trustsReplica || IsLimited ? await FindAsync(isLocal: true).ConfigureAwait(false) : null;
+        var isLeaderless = trustsReplica && !stored.IsLeaderReachable;
+        var found = isLeaderless || IsLimited ? await FindAsync(isLocal: true).ConfigureAwait(false) : null;
         if (found is null && IsLimited)
             return null;
-        if (found is null || !trustsReplica)
+        if (found is null || !isLeaderless || !stored.Confirmations.IsConfirmed(found))
             found = await FindAsync(isLocal: false).ConfigureAwait(false);
+        // The answer can be older than a confirmation may be.
+        if (found is not null && !stored.Confirmations.IsConfirmed(found))
+            throw new UnavailableException(UnavailableCause.NoLeader, $"The token cannot be checked now: {TokenConfirmations.Missing}.");
         if (Complete(found) is null)
             Expired = await stored.FindExpiredTokenAsync(text, cancellationToken).ConfigureAwait(false);
         return Grant;

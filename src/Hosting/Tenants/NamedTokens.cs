@@ -36,6 +36,16 @@ internal sealed class NamedTokens(Catalogue catalogue)
         }
     }
 
+    /// <summary>Adds the removal of a tenant's tokens to an update. It fails if one is gone, because another token can have its name then.</summary>
+    public async Task AddRemovalsAsync(CatalogueUpdate update, uint tenant, CancellationToken cancellationToken)
+    {
+        await foreach (var entry in catalogue.ScanAsync(CatalogueKeys.TokenPrefix, TokenRecord.Read, cancellationToken).ConfigureAwait(false))
+        {
+            if (IsOf(entry.Record, tenant))
+                update.Require(entry.Key, entry.Revision).Delete(entry.Key).Delete(TokenRecord.NameKeyOf(entry.Record.Name));
+        }
+    }
+
     /// <summary>Removes some tokens, but no later ones that have got their names meanwhile.</summary>
     public async Task RemoveAllAsync(Predicate<TokenRecord> isRemoved, CancellationToken cancellationToken)
     {

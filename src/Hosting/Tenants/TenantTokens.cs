@@ -1,5 +1,6 @@
 using System.Buffers.Text;
 using System.Text;
+using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Hosting.Audit;
@@ -31,8 +32,19 @@ internal sealed class TenantTokens(Catalogue catalogue, NamedTokens namedTokens,
     /// <summary>Words that the audit log uses for callers without a token of the catalogue.</summary>
     private static readonly string[] ReservedTokenNames = ["admin-token", "client", "local"];
 
-    /// <summary>Monotonic time of the node, nanoseconds.</summary>
-    public long Now => catalogue.Executor.Now;
+    public TokenConfirmations Confirmations { get; } = new(catalogue.Executor);
+
+    /// <summary>True if this node leads the meta group, or is connected to its leader.</summary>
+    public bool IsLeaderReachable => catalogue.Executor.IsLeaderReachable(NodeConfiguration.MetaGroup);
+
+    /// <summary>Implements <see cref="AnnounceRemovalAsync"/>; null without a cluster.</summary>
+    public Func<string, CancellationToken, Task<IReadOnlyList<string>>>? Announcer { get; set; }
+
+    /// <summary>Tells all members of a removal. Returns the names of those that have not confirmed it within a few seconds.</summary>
+    /// <param name="name">Name of the removed token, or of the tenant whose tokens were revoked.</param>
+    /// <param name="cancellationToken">Ends the wait for the members, without an exception.</param>
+    public Task<IReadOnlyList<string>> AnnounceRemovalAsync(string name, CancellationToken cancellationToken) =>
+        Announcer?.Invoke(name, cancellationToken) ?? Task.FromResult<IReadOnlyList<string>>([]);
 
     /// <inheritdoc cref="TenantDirectory.CreateTokenAsync"/>
     public Task<string> CreateTokenAsync(string name, CancellationToken cancellationToken) =>
@@ -120,13 +132,14 @@ internal sealed class TenantTokens(Catalogue catalogue, NamedTokens namedTokens,
     {
         if (name.Split(TokenGrant.HashMark) is [var tenant, _] && RaftKvOptions.IsName(tenant))
         {
-            if (await catalogue.FindTenantAsync(tenant, cancellationToken).ConfigureAwait(false) is not { } owner
-                || !owner.TokenHashes.Any(IsRemoved))
-                return false;
-            await records.ChangeAsync(
-                tenant, record => record with { TokenHashes = [.. record.TokenHashes.Where(h => !IsRemoved(h))] },
-                cancellationToken).ConfigureAwait(false);
-            return true;
+            var pinned = new PinnedRecord(catalogue, tenant);
+            return await catalogue.UpdateAsync(PrepareAsync, cancellationToken).ConfigureAwait(false);
+
+            async Task PrepareAsync(CatalogueUpdate update)
+            {
+                if (await pinned.ReadAsync(cancellationToken).ConfigureAwait(false) is { } owner && owner.Record.TokenHashes.Any(IsRemoved))
+                    RemoveHashes(update, tenant, owner.Record, owner.Revision, IsRemoved);
+            }
 
             bool IsRemoved(string hash) => TokenGrant.NameOf(tenant, hash) == name;
         }
@@ -134,7 +147,7 @@ internal sealed class TenantTokens(Catalogue catalogue, NamedTokens namedTokens,
         return await namedTokens.RemoveAsync(name, null, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>Returns the rights of a token; null if it is not valid.</summary>
+    /// <summary>Returns the rights of a token; null if it is not valid. A linearizable read also confirms it.</summary>
     /// <param name="token">The token.</param>
     /// <param name="tenant">Tenant that the client wants to use; null for none.</param>
     /// <param name="isLocal">True to read this node's replica of the catalogue, which may miss the latest changes but needs no leader.</param>
@@ -143,13 +156,17 @@ internal sealed class TenantTokens(Catalogue catalogue, NamedTokens namedTokens,
     public async Task<TokenGrant?> FindTokenAsync(string token, string? tenant, bool isLocal, CancellationToken cancellationToken)
     {
         var bytes = Encoding.UTF8.GetBytes(token);
+        var askedAt = Confirmations.Now;
         var consistency = isLocal ? ReadConsistency.Stale : ReadConsistency.Linearizable;
         var named = catalogue.ReadAsync(TokenRecord.KeyOf(bytes), TokenRecord.Read, consistency, cancellationToken);
         var owner = tenant is not null && RaftKvOptions.IsName(tenant)
             ? await catalogue.ReadAsync(TenantRecord.KeyOf(tenant), TenantRecord.Read, consistency, cancellationToken).ConfigureAwait(false)
             : null;
         var entry = await named.ConfigureAwait(false);
-        return TokenGrant.Find(bytes, entry is { } found ? found.Bytes.Span : default, tenant, owner?.Record, WallTime.Of(catalogue.Executor));
+        var grant = TokenGrant.Find(bytes, entry is { } found ? found.Bytes.Span : default, tenant, owner?.Record, WallTime.Of(catalogue.Executor));
+        if (grant is not null && !isLocal)
+            Confirmations.Add(grant, askedAt);
+        return grant;
     }
 
     /// <summary>
@@ -166,20 +183,44 @@ internal sealed class TenantTokens(Catalogue catalogue, NamedTokens namedTokens,
 
     public bool HasExpired(TokenGrant grant) => grant.HasExpired(WallTime.Of(catalogue.Executor));
 
-    /// <summary>Returns whether the catalogue still has a token. The read is linearizable: this node's replica can miss a revocation.</summary>
-    /// <exception cref="UnavailableException">The meta group did not answer.</exception>
-    public async Task<bool> IsStoredAsync(TokenGrant grant, CancellationToken cancellationToken)
+    /// <summary>Asks the meta group's leader for a token, and renews or removes its confirmation. Returns false without an answer.</summary>
+    public async Task<bool> TryCheckAsync(TokenGrant grant, CancellationToken cancellationToken)
     {
-        if (grant.Key is { } own)
-            return await catalogue.RevisionOfAsync(Encoding.UTF8.GetBytes(own), cancellationToken).ConfigureAwait(false) != 0;
-        var owner = await catalogue.ReadAsync(TenantRecord.KeyOf(grant.Tenant!), TenantRecord.Read, cancellationToken).ConfigureAwait(false);
-        return owner?.Record is { } record && record.Id == grant.TenantId && record.TokenHashes.Contains(grant.Hash);
+        var askedAt = Confirmations.Now;
+        try
+        {
+            if (await IsStoredAsync(grant, cancellationToken).ConfigureAwait(false))
+                Confirmations.Add(grant, askedAt);
+            else
+                Confirmations.Remove(grant);
+            return true;
+        }
+        catch (Exception e) when (e is RaftKvException or ObjectDisposedException)
+        {
+            return false;
+        }
     }
 
     public static string NewToken() => Base64Url.EncodeToString(Ambient.RandomBytes(TokenBytes));
 
     /// <summary>True if <see cref="NewToken"/> could have returned a text.</summary>
     public static bool HasGeneratedForm(ReadOnlySpan<byte> token) => Base64Url.IsValid(token, out var bytes) && bytes == TokenBytes;
+
+    /// <summary>Adds a tenant's record without some tokens to an update. It leaves no note, because no data group knows tokens.</summary>
+    private static void RemoveHashes(CatalogueUpdate update, string tenant, TenantRecord record, ulong revision, Predicate<string> isRemoved)
+    {
+        var key = TenantRecord.KeyOf(tenant);
+        update.Require(key, revision).Put(key, (record with { TokenHashes = [.. record.TokenHashes.Where(hash => !isRemoved(hash))] }).Write());
+    }
+
+    /// <summary>Returns whether the catalogue still has a token. The read is linearizable: this node's replica can miss a revocation.</summary>
+    private async Task<bool> IsStoredAsync(TokenGrant grant, CancellationToken cancellationToken)
+    {
+        if (grant.Key is { } own)
+            return await catalogue.RevisionOfAsync(Encoding.UTF8.GetBytes(own), cancellationToken).ConfigureAwait(false) != 0;
+        var owner = await catalogue.ReadAsync(TenantRecord.KeyOf(grant.Tenant!), TenantRecord.Read, cancellationToken).ConfigureAwait(false);
+        return owner?.Record is { } record && record.Id == grant.TenantId && record.TokenHashes.Contains(grant.Hash);
+    }
 
     private async Task<string> CreateUnnamedTokenAsync(string name, CancellationToken cancellationToken)
     {
@@ -194,16 +235,17 @@ internal sealed class TenantTokens(Catalogue catalogue, NamedTokens namedTokens,
         return token;
     }
 
+    /// <summary>Removes the tokens of both kinds with one entry of the catalogue.</summary>
     private async Task RemoveTokensAsync(string name, CancellationToken cancellationToken)
     {
         var pinned = new PinnedRecord(catalogue, TenantRules.CheckName(name));
-        await records.ChangeAsync(pinned, record => record with { TokenHashes = [] }, cancellationToken).ConfigureAwait(false);
-        await PartialEffect.MarkFailureAsync(RemoveNamedAsync()).ConfigureAwait(false);
+        await catalogue.UpdateAsync(PrepareAsync, cancellationToken).ConfigureAwait(false);
 
-        async Task RemoveNamedAsync()
+        async Task PrepareAsync(CatalogueUpdate update)
         {
-            var (tenant, _) = await pinned.GetAsync(cancellationToken).ConfigureAwait(false);
-            await namedTokens.RemoveAllAsync(t => NamedTokens.IsOf(t, tenant.Id), cancellationToken).ConfigureAwait(false);
+            var (tenant, revision) = await pinned.GetAsync(cancellationToken).ConfigureAwait(false);
+            RemoveHashes(update, name, tenant, revision, static _ => true);
+            await namedTokens.AddRemovalsAsync(update, tenant.Id, cancellationToken).ConfigureAwait(false);
         }
     }
 

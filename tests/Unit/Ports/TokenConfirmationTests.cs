@@ -1,107 +1,179 @@
+using System.Net;
+using System.Text;
+using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
-using RaftKv.Engine.Buffers;
-using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Strings;
-using RaftKv.Engine.Store;
+using RaftKv.Hosting;
 using RaftKv.Hosting.Ports;
 using RaftKv.Hosting.Remote;
-using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Redis.Listeners;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Hosting;
-using RaftKv.Tests.Unit.Rules;
 using Xunit;
+using TestCluster = RaftKv.Testing.TestCluster;
 
 namespace RaftKv.Tests.Unit.Ports;
 
+/// <summary>The port for .NET clients runs as a whole. The check of the Redis and HTTP ports runs without their sockets.</summary>
 [Trait(Timing.Name, Timing.Simulated)]
+[Trait(Tier.Name, Tier.Gate)]
 public sealed class TokenConfirmationTests
 {
-    [Fact]
-    [Trait(Tier.Name, Tier.Gate)]
-    public async Task Without_a_leader_a_client_signs_in_and_reads_tenures_but_no_stale_keys()
-    {
-        await using var cluster = await RaftKv.Testing.TestCluster.StartAsync(3, o => o.RequestTimeout = Wait.Patience);
-        var node = cluster.Nodes[0].Node;
-        using (var administrator = cluster.CreateClient(o => o.RequestTimeout = Wait.Patience))
-            await administrator.Tenant.PutAsync("k", "v");
-        var token = await node.Tenants.CreateTokenAsync("default");
-        await RuleCluster.RepeatAsync(
-            async () => (await node.Tenants.Parts.Tokens.FindTokenAsync(token, "default", isLocal: true, default))?.Tenant ?? "", until: "default");
-        await node.AwaitAppliedAsync("k");
-        cluster.Nodes[0].CutOff();
-        await Wait.UntilAsync(() => !node.Runtime.IsLeaderReachable(NodeConfiguration.MetaGroup));
+    private const long Second = 1_000_000_000;
+    private const string Default = TenantRecord.Default;
 
-        using var client = await RawClient.ConnectAsync(node, "default", token);
-        var get = RawClient.Encode(into => GetCommand.Encode(into, "k"u8));
-        Assert.Null(client.Goodbye);
-        Assert.Equal(OperationStatus.Completed, (await client.ReadStaleAsync(RawClient.Encode(ReadTenureCommand.Encode))).Status);
-        Assert.Equal(OperationStatus.Deferred, (await client.ReadStaleAsync(get)).Status);
-        cluster.Nodes[0].Reconnect();
-        await RuleCluster.RepeatAsync(async () => $"{(await client.ReadStaleAsync(get)).Status}", until: nameof(OperationStatus.Completed));
+    private static readonly byte[] Get = RawClient.Encode(into => GetCommand.Encode(into, "k"u8));
+
+    [Fact]
+    public async Task A_node_that_is_cut_off_with_a_tenants_group_serves_a_removed_token_for_less_than_30_seconds()
+    {
+        await using var cluster = await TestCluster.StartAsync(3, o => (o.Groups, o.ReplicationFactor) = (1, 1));
+        await NodeWaits.AwaitReplicasAsync([.. cluster.Nodes.Select(node => node.Node)], 1);
+        var home = cluster.Leader;
+        var other = cluster.Nodes.First(node => node != home).Node;
+        var token = await other.Tenants.CreateTokenAsync(Default);
+        using var client = await RawClient.ConnectAsync(home.Node, Default, token);
+        using var stream = await IdleUse.OpenAsync(home.Node, token);
+        await PassAsync(7);
+        home.CutOff();
+        var cutAt = home.Node.Runtime.Now;
+        await Wait.UntilAsync(() => other.Runtime.Meta.IsLeaderReachable);
+        await other.Tenants.RevokeTokensAsync(Default);
+
+        for (var i = 0; i < 600 && client.Goodbye is null && (await client.ReadAsync(Get)).Status == OperationStatus.Completed; i++)
+            await PassAsync(0.1);
+        Assert.InRange(home.Node.Runtime.Now - cutAt, 22 * Second, 29 * Second);
+        await Wait.UntilAsync(() => client.Goodbye is not null && stream.End is not null);
+        Assert.InRange(home.Node.Runtime.Now - cutAt, 22 * Second, 30 * Second);
+        Assert.Equal(IdleUse.Unconfirmed, stream.End);
+        Assert.Contains("group 0", await RawClient.GreetAsync(home.Node.Running.Clients, Default, token), StringComparison.Ordinal);
+        home.Reconnect();
+        Assert.StartsWith(PortRefusal.Denied, await RawClient.GreetAsync(home.Node.Running.Clients, Default, token), StringComparison.Ordinal);
     }
 
-    /// <summary>The node's replica has the token. The leader lacks it, and answers only when the port has begun to wait.</summary>
     [Fact]
-    [Trait(Tier.Name, Tier.Gate)]
-    public async Task A_sign_in_waits_for_a_reachable_leader_that_knows_of_a_revocation()
+    public async Task Without_a_leader_the_replica_admits_a_token_only_while_it_is_confirmed()
     {
-        await using var cluster = await RaftKv.Testing.TestCluster.StartAsync(1, o => o.RequestTimeout = Wait.Patience);
-        using (var administrator = cluster.CreateClient(o => o.RequestTimeout = Wait.Patience))
-            await administrator.Tenant.PutAsync("k", "v");
-        var token = await cluster.Nodes[0].Node.Tenants.CreateTokenAsync("default");
-        var own = cluster.Nodes[0].Node.Running.Clients;
-        using var leader = new FakeExecutor { Hold = true };
-        using var uses = new TokenUses(new TenantTokens(new(leader, Wait.Patience), null!, null!, null));
-        var tenants = new TenantDirectory(new EndlessDelays(own.Runtime, leader.CompleteHeld), static () => null, own.Limits, Wait.Patience);
-        using var port = new ClientPort(own.Runtime, tenants.Parts)
-        {
-            Identity = own.Identity, Limiters = own.Limiters, Tokens = own.Tokens, TokenUses = uses, Logins = own.Logins, Log = own.Log,
-        };
-        Assert.StartsWith(PortRefusal.Denied, await RawClient.GreetAsync(port, "default", token), StringComparison.Ordinal);
-        Assert.False(leader.Hold);
+        await using var cluster = await TestCluster.StartAsync(3);
+        var node = cluster.Nodes[0].Node;
+        var used = await node.Tenants.Parts.Tokens.CreateTokenAsync("used", TokenRole.Metrics, null, null, default);
+        var unused = await node.Tenants.Parts.Tokens.CreateTokenAsync("unused", TokenRole.Metrics, null, null, default);
+        await SignInAsync(node, used, null, trustsReplica: true);
+        await PassAsync(1);
+        cluster.Nodes[0].CutOff();
+        await PassAsync(10);
+        Assert.Equal("used", (await SignInAsync(node, used, null, trustsReplica: true))?.Name);
+        await Assert.ThrowsAsync<UnavailableException>(() => SignInAsync(node, unused, null, trustsReplica: true));
+        await Assert.ThrowsAsync<UnavailableException>(() => SignInAsync(node, used, null, trustsReplica: false));
+        // These sign-ins do not prolong the confirmation.
+        Assert.NotNull(await SignInAsync(node, used, null, trustsReplica: true));
+        await PassAsync(8);
+        await Assert.ThrowsAsync<UnavailableException>(() => SignInAsync(node, used, null, trustsReplica: true));
     }
 
     [Theory]
-    [InlineData(300, 4)]
-    [InlineData(5_000, 22)]
-    public void A_confirmation_outlasts_an_election_and_a_new_connection_shares_it_without_extending_it(int electionMilliseconds, int seconds)
+    [InlineData(300)]
+    [InlineData(5_000)]
+    [InlineData(30_000)]
+    public async Task Neither_a_leader_that_hangs_nor_a_restart_of_the_other_nodes_ends_a_use(int electionMilliseconds)
     {
-        using var executor = new FakeExecutor();
-        var tokens = new TenantTokens(new(executor, Wait.Patience), null!, null!, null);
-        using var uses = new TokenUses(tokens) { ElectionTimeout = TimeSpan.FromMilliseconds(electionMilliseconds) };
-        using var first = Begin("a", isConfirmed: true);
-        executor.Now += (seconds * 1_000_000_000L) - 1;
-        using var second = Begin("a", isConfirmed: false);
-        using var other = Begin("b", isConfirmed: false);
-        Assert.Equal((true, true, false), (first.IsConfirmed, second.IsConfirmed, other.IsConfirmed));
-        executor.Now++;
-        Assert.Equal((false, false), (first.IsConfirmed, second.IsConfirmed));
-
-        TokenUses.Use Begin(string hash, bool isConfirmed) => uses.Begin(TokenGrant.OfHash("shop", 1, hash), static () => { }, isConfirmed);
-    }
-
-    /// <summary>Reports each delay of an executor's callers, and lets none end.</summary>
-    private sealed class EndlessDelays(IOperationExecutor inner, Action onDelay) : ClientClock, IOperationExecutor
-    {
-        public long Now => inner.Now;
-
-        public TimeProvider CallerClock => this;
-
-        public override Task DelayAsync(TimeSpan time, CancellationToken cancellationToken)
+        await using var cluster = await TestCluster.StartAsync(3, o => o.ElectionTimeout = TimeSpan.FromMilliseconds(electionMilliseconds));
+        var token = await cluster.Nodes[0].Node.Tenants.CreateTokenAsync(Default);
+        var leader = cluster.Nodes.Single(node => node.Number == cluster.Nodes[0].Node.Runtime.Meta.Leader);
+        var follower = cluster.Nodes.First(node => node != leader);
+        using var stream = await IdleUse.OpenAsync(follower.Node, token);
+        await PassAsync(4.9);
+        leader.Pause();
+        await PassAsync(40 + (electionMilliseconds / 200));
+        leader.Resume();
+        foreach (var node in cluster.Nodes.Where(node => node != follower))
         {
-            onDelay();
-            return new TaskCompletionSource().Task;
+            await PassAsync(10);
+            await node.KillAsync();
+            await PassAsync(40);
+            await node.RestartAsync();
         }
 
-        public void Submit(Operation operation) => inner.Submit(operation);
+        Assert.Null(stream.End);
+        await follower.Node.Tenants.RevokeTokensAsync(Default);
+        await PassAsync(2);
+        Assert.Equal(IdleUse.Ended, stream.End);
+    }
 
-        public bool TryReadLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header) =>
-            inner.TryReadLocal(route, key, value, out found, out header);
+    [Fact]
+    public async Task A_client_comes_back_after_a_long_outage_and_is_never_denied()
+    {
+        await using var cluster = await TestCluster.StartAsync(3);
+        var token = await cluster.Nodes[0].Node.Tenants.CreateTokenAsync(Default);
+        await cluster.Tenant.PutAsync("k", "v");
+        var (client, own) = (cluster.CreateClient(o => o.Token = token), cluster.CreateClient());
+        var stale = new ReadOptions { Consistency = ReadConsistency.Stale };
+        await Task.WhenAll(client.Tenant.GetAsync("k", stale).AsTask(), own.Tenant.GetAsync("k", stale).AsTask());
+        await PassAsync(1);
+        cluster.Nodes.ToList().ForEach(node => node.CutOff());
+        await PassAsync(20);
+        Assert.Equal("v", (await client.Tenant.GetAsync("k", stale))?.Text);
+        await PassAsync(10);
+        for (var i = 0; i < 6; i++)
+            await Assert.ThrowsAsync<UnavailableException>(() => client.Tenant.GetAsync("k", stale).AsTask());
+        Assert.Equal("v", (await own.Tenant.GetAsync("k", stale))?.Text);
+        cluster.Nodes.ToList().ForEach(node => node.Reconnect());
+        Assert.Equal("v", (await client.Tenant.GetAsync("k", new ReadOptions { Timeout = TimeSpan.FromSeconds(10) }))?.Text);
+    }
 
-        public bool IsLeaderReachable(uint group) => inner.IsLeaderReachable(group);
+    /// <summary>The process stands still between a read and its answer, or between two checks.</summary>
+    [Fact]
+    public async Task A_pause_prolongs_no_confirmation_and_a_request_notices_its_end_before_any_check()
+    {
+        using var executor = new FakeExecutor();
+        var tokens = new TenantDirectory(executor, static () => null, CommandLimits.Default, Wait.Patience).Parts.Tokens;
+        var token = await tokens.CreateTokenAsync("t", TokenRole.Metrics, null, null, default);
+        using var uses = new TokenUses(tokens);
+        using var use = uses.Begin((await tokens.FindTokenAsync(token, null, isLocal: false, default))!, static () => { });
+        executor.Now += 10 * Second;
+        executor.Hold = true;
+        var checking = uses.CheckAsync(default);
+        executor.Now += (28 * Second) - 1;
+        Assert.False(use.IsConfirmed);
+        executor.CompleteHeld();
+        await checking;
+        Assert.True(use.IsConfirmed);
+        executor.Now++;
+        Assert.Equal((false, 1), (use.IsConfirmed, uses.Count));
 
-        public GroupTime TimeOf(uint group) => inner.TimeOf(group);
+        executor.Hold = true;
+        var signingIn = new SignIn(new(Ambient.Time), null, null, Encoding.UTF8.GetBytes(token)).CompleteAsync(tokens, null, false, default);
+        executor.Now += 28 * Second;
+        executor.CompleteHeld();
+        await Assert.ThrowsAsync<UnavailableException>(() => signingIn);
+    }
+
+    private static Task PassAsync(double seconds) => Wait.SimulatedAsync(TimeSpan.FromSeconds(seconds), default);
+
+    private static Task<TokenGrant?> SignInAsync(RaftKvNode node, string token, string? tenant, bool trustsReplica) =>
+        new SignIn(node.Parts.Logins, null, IPAddress.Loopback, Encoding.UTF8.GetBytes(token))
+            .CompleteAsync(node.Tenants.Parts.Tokens, tenant, trustsReplica, default);
+
+    /// <summary>A stream of the Redis or HTTP port, which sends no requests.</summary>
+    private sealed class IdleUse(TokenUses uses) : IDisposable
+    {
+        public const string Ended = "ended", Unconfirmed = "unconfirmed";
+
+        public string? End { get; private set; }
+
+        public static async Task<IdleUse> OpenAsync(RaftKvNode node, string token)
+        {
+            var uses = RespServerBuilder.CreateTokenUses(node, null, NullLogger.Instance);
+            var stream = new IdleUse(uses);
+            uses.Begin((await SignInAsync(node, token, Default, trustsReplica: false))!, () => stream.End = Ended, () => stream.End = Unconfirmed);
+            await uses.StartAsync(default);
+            return stream;
+        }
+
+        public void Dispose() => uses.Dispose();
     }
 }

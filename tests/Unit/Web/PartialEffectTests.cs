@@ -1,7 +1,9 @@
 using Microsoft.AspNetCore.Builder;
 using RaftKv.AspNetCore.Http;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Tenants;
+using RaftKv.Hosting.Watches;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using Xunit;
@@ -25,11 +27,39 @@ public sealed class PartialEffectTests
         Assert.Equal(Unknown, await AnswerAsync(node, tenants.CreateAsync("new", new TenantSettings { Partitions = 16 })));
         Assert.Equal(Unknown, await AnswerAsync(node, tenants.AlterAsync("stuck", settings => settings with { Weight = 7 })));
         Assert.Equal(Unknown, await AnswerAsync(node, tenants.CreateTokenAsync("stuck")));
-        Assert.Equal(Unknown, await AnswerAsync(node, tenants.RevokeTokensAsync("stuck")));
         Assert.Equal(Refused, await AnswerAsync(node, tenants.DescribeAsync("stuck")));
         Assert.Equal(Unknown, await AnswerAsync(node, tenants.DropAsync("stuck")));
         Assert.Equal(["default", "healthy", "new"], await node.Node.Tenants.Parts.Descriptions.ListNamesAsync(default));
         Assert.Equal("409 refused Refused", await AnswerAsync(node, tenants.CreateAsync("healthy")));
+    }
+
+    [Fact]
+    public async Task Tokens_of_both_kinds_are_removed_by_one_entry_while_the_group_of_their_tenant_has_no_leader()
+    {
+        await using var cluster = await LeaderlessGroup.StartAsync();
+        var (tenants, parts) = (cluster.Running.Node.Tenants, cluster.Running.Node.Tenants.Parts);
+        await parts.Tokens.CreateTokenAsync("partner", TokenRole.ReadWrite, "stuck", null, default);
+        await parts.Tokens.CreateTokenAsync("other", TokenRole.ReadWrite, "healthy", null, default);
+        for (var i = 0; i < 2; i++)
+            Assert.Equal(Unknown, await AnswerAsync(cluster.Running, tenants.CreateTokenAsync("stuck")));
+        var generated = (await ListAsync()).First(name => name.StartsWith("stuck#", StringComparison.Ordinal));
+        Assert.True(await parts.Tokens.RemoveTokenAsync(generated, default));
+        Assert.Equal(3, (await ListAsync()).Count);
+
+        await using var changes = parts.Catalogue.WatchAsync(default, default).GetAsyncEnumerator();
+        await changes.MoveNextAsync();
+        await tenants.RevokeTokensAsync("stuck");
+        Assert.Equal(["other"], await ListAsync());
+        while (await changes.MoveNextAsync() && !changes.Current.Changes.Any(IsOfTokens))
+        {
+        }
+
+        Assert.Equal(3, changes.Current.Changes.Count(IsOfTokens));
+
+        static bool IsOfTokens(Change change) =>
+            change.Key.Span.StartsWith("token"u8) || change.Key.Span.SequenceEqual(TenantRecord.KeyOf("stuck"));
+
+        async Task<List<string>> ListAsync() => [.. (await parts.Tokens.ListTokensAsync(default)).Select(token => token.Name)];
     }
 
     [Fact]

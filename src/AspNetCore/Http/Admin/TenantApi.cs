@@ -56,8 +56,8 @@ internal static class TenantApi
         app.MapDelete("/v1/tenants/{name}/tokens", (HttpContext context, string name) => ApiResponse.WriteAsync(context, async () =>
         {
             await tenants.RevokeTokensAsync(name, context.RequestAborted);
-            return ApiResponse.NoContent;
-        })).WithMetadata(new RouteDescription("revokeTokens", "Revokes all tokens of a tenant."));
+            return await TokenApi.AnswerRemovalAsync(context, tenants, name, context.RequestAborted);
+        })).WithMetadata(new RouteDescription("revokeTokens", $"Revokes all tokens of a tenant. {TokenApi.UnconfirmedNote}"));
     }
 
     private static async Task<TenantRequest> ReadAsync(HttpContext context) =>

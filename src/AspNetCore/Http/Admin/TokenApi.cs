@@ -10,6 +10,11 @@ namespace RaftKv.AspNetCore.Http;
 /// </summary>
 internal static class TokenApi
 {
+    /// <summary>Names the nodes that have not confirmed a removal, separated by commas. Absent if all have.</summary>
+    public const string UnconfirmedHeader = "RaftKv-Unconfirmed";
+
+    public const string UnconfirmedNote = $"The header {UnconfirmedHeader} names the nodes that have not confirmed it.";
+
     public static void Map(IEndpointRouteBuilder app, TenantDirectory tenants)
     {
         app.MapGet("/v1/access", (HttpContext context) =>
@@ -37,9 +42,21 @@ internal static class TokenApi
             // In route values, a slash and an escaped slash look the same.
             var path = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0];
             var name = Uri.UnescapeDataString(path[(path.LastIndexOf('/') + 1)..]);
-            return await tenants.Parts.Tokens.RemoveTokenAsync(name, context.RequestAborted) ? ApiResponse.NoContent
-                : throw new ProblemException(new(ProblemCode.UnknownToken, $"There is no token '{name}'."));
-        })).WithMetadata(new RouteDescription("removeToken", "Removes a token. Its clients are disconnected."));
+            if (!await tenants.Parts.Tokens.RemoveTokenAsync(name, context.RequestAborted))
+                throw new ProblemException(new(ProblemCode.UnknownToken, $"There is no token '{name}'."));
+            // A request ends with its token, so one that removes its own token cannot wait for the nodes.
+            var isOwn = AccessGuard.GrantOf(context) is { Key: not null } own && own.Name == name;
+            return await AnswerRemovalAsync(context, tenants, name, isOwn ? new CancellationToken(canceled: true) : context.RequestAborted);
+        })).WithMetadata(new RouteDescription("removeToken", $"Removes a token, and disconnects its clients. {UnconfirmedNote}"));
+    }
+
+    /// <summary>Answers a request that has removed a token with a name, or all tokens of a tenant with that name.</summary>
+    public static async Task<(int Status, byte[] Body)> AnswerRemovalAsync(
+        HttpContext context, TenantDirectory tenants, string name, CancellationToken cancellation)
+    {
+        if (await tenants.Parts.Tokens.AnnounceRemovalAsync(name, cancellation) is [_, ..] nodes)
+            context.Response.Headers[UnconfirmedHeader] = string.Join(", ", nodes);
+        return ApiResponse.NoContent;
     }
 
     /// <summary>Converts milliseconds. Those that a <see cref="TimeSpan"/> cannot hold are far beyond the limit, and are refused as well.</summary>

@@ -8,6 +8,7 @@ using RaftKv.Engine.State.Commands.Control;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Sessions;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting.Remote;
 
@@ -52,6 +53,12 @@ internal sealed class PortRequests(PortConnection connection, TokenGrant grant) 
 
     public void OnRequest(in RequestFrame request)
     {
+        if (!connection.IsTokenConfirmed)
+        {
+            Answer(request.Id, OperationStatus.Deferred, new(RefusalKind.NoLeader, TokenConfirmations.Missing));
+            return;
+        }
+
         if (request.Type == RequestType.Directory)
         {
             OnCall(request);
@@ -71,15 +78,11 @@ internal sealed class PortRequests(PortConnection connection, TokenGrant grant) 
         }
 
         var tenant = hasTenant ? Open(name) : isQuestion && !grant.IsAdministrator ? Open(grant.Tenant) : null;
-        // A tenure shows no keys, and a client reads it before its first request to a partition.
-        var needsConfirmation = request.Type == RequestType.StaleRead && kind != CommandKind.ReadTenure && (hasTenant || grant.IsAdministrator);
         // A client expects the review's refusal for a withdrawal, and sends a release then.
         var level = kind == CommandKind.WithdrawClaim ? OwnedSession.Level
             : Math.Clamp((int)CommandEnvelope.Level(request.Command), OwnedSession.Level, FeatureLevel.Current);
         if (request.Type != RequestType.Write && !Owner.HasRoomForRead)
             Answer(request.Id, OperationStatus.Deferred, PortOwner.TooFast);
-        else if (needsConfirmation && !connection.IsTokenConfirmed)
-            Answer(request.Id, OperationStatus.Deferred, new(RefusalKind.NoLeader, "group 0 has not confirmed the access token lately"));
         else if (level > OwnedSession.Level && Port.QueryLevel < level)
             Answer(request.Id, OperationStatus.Unavailable,
                 new(RefusalKind.Maintenance, $"the request needs feature level {level}, which the cluster does not have: upgrade all nodes"));

@@ -55,7 +55,8 @@ internal static class AuthCommands
             return ReplyPlan.Fail(Replies.TooManyLogins);
         GetCommand.Encode(sink.BeginCommand(), TenantRecord.KeyOf(tenant));
         GetCommand.Encode(sink.BeginCommand(), TokenRecord.KeyOf(token));
-        return new() { Write = CheckToken(new Claim(tenant, signIn, then)), ResultCount = 2, IsForCatalogue = true };
+        var claim = new Claim(tenant, signIn, then, session.Server.TokenUses.Confirmations?.Now ?? 0);
+        return new() { Write = CheckToken(claim), ResultCount = 2, IsForCatalogue = true };
     }
 
     private static ReplyFormat CheckToken(Claim claim) => (RespSession s, RespOperation _, in ReplyPlan _, ref ResultCursor results) =>
@@ -78,6 +79,8 @@ internal static class AuthCommands
             return true;
         }
 
+        if (stored is not null)
+            s.Server.TokenUses.Confirmations?.Add(stored, claim.AskedAt);
         if (s.TryEnterTenant(claim.Tenant, record, tenant.Revision, grant) is { } refusal)
             s.Writer.Error($"{Replies.QuotaCode} {refusal}");
         else
@@ -98,5 +101,5 @@ internal static class AuthCommands
         }
     }
 
-    private sealed record Claim(string Tenant, SignIn SignIn, Action<RespSession> Then);
+    private sealed record Claim(string Tenant, SignIn SignIn, Action<RespSession> Then, long AskedAt);
 }

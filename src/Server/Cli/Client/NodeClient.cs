@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Net.Http.Headers;
 using System.Text;
 using System.Text.Json;
 using RaftKv.AspNetCore.Http;
@@ -93,7 +94,19 @@ internal static class NodeClient
     /// <summary>Sends a request that may take longer than others.</summary>
     /// <exception cref="CommandLineException">No node answers, or the node refuses the request.</exception>
     public static async Task<byte[]> SendBytesAsync(string endpoint, HttpMethod method, string path, HttpContent? content,
-        TimeSpan timeout, CancellationToken cancellation, params int[] alsoAccepted)
+        TimeSpan timeout, CancellationToken cancellation, params int[] alsoAccepted) =>
+            (await ExchangeAsync(endpoint, method, path, content, timeout, alsoAccepted, cancellation)).Body;
+
+    /// <summary>Sends a request without a body, and returns a header of the response; null if it is absent.</summary>
+    /// <exception cref="CommandLineException">No node answers, or the node refuses the request.</exception>
+    public static async Task<string?> SendForHeaderAsync(string endpoint, HttpMethod method, string path, string name, CancellationToken cancellation)
+    {
+        var (_, headers) = await ExchangeAsync(endpoint, method, path, null, RequestTimeout, [], cancellation);
+        return headers.TryGetValues(name, out var values) ? string.Join(", ", values) : null;
+    }
+
+    private static async Task<(byte[] Body, HttpResponseHeaders Headers)> ExchangeAsync(
+        string endpoint, HttpMethod method, string path, HttpContent? content, TimeSpan timeout, int[] alsoAccepted, CancellationToken cancellation)
     {
         endpoint = ListenAddress.ParseEndpoint(endpoint);
         using var client = Connect(timeout);
@@ -113,7 +126,7 @@ internal static class NodeClient
                 EndpointError.RefuseForeignAnswer(endpoint, answer);
             EndpointError.RefuseProxyPage(endpoint, answer);
             if (answer.IsSuccessStatusCode || (alsoAccepted.Contains((int)answer.StatusCode) && body is [(byte)'{', ..]))
-                return body;
+                return (body, answer.Headers);
             if (code == "unknown-path" || text == FirstUnknownPath)
                 throw EndpointError.UnknownPath(endpoint);
             var problem = text.Length > 0 ? text : $"{endpoint} answered with status {(int)answer.StatusCode} ({answer.ReasonPhrase})";

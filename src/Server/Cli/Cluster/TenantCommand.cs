@@ -141,7 +141,7 @@ internal static class TenantCommand
             Confirmation.Require(parsed, yes,
                 $"Clients of the tenant {parsed.GetValue(name)} are disconnected, and cannot connect with their tokens again.",
                 parsed.GetValue(name));
-            return SendAndPrintAsync(parsed, endpoint, HttpMethod.Delete, path, _ => $"revoked all tokens of {parsed.GetValue(name)}", cancellation);
+            return TokenCommand.RemoveAsync(parsed.GetValue(endpoint)!, path, $"revoked all tokens of {parsed.GetValue(name)}", cancellation);
         });
         return command;
     }

@@ -26,6 +26,20 @@ internal static class TokenCommand
         CreateCreate(), CreateList(), CreateRemove(),
     };
 
+    /// <summary>Sends the removal of tokens. Prints <paramref name="done"/>, and warns of the nodes that have not confirmed it.</summary>
+    public static async Task<int> RemoveAsync(string endpoint, string path, string done, CancellationToken cancellation)
+    {
+        var nodes = await NodeClient.SendForHeaderAsync(endpoint, HttpMethod.Delete, path, TokenApi.UnconfirmedHeader, cancellation);
+        Console.Out.WriteLine(done);
+        if (nodes is not null)
+        {
+            await Console.Error.WriteLineAsync($"raftkv: warning: not confirmed by {Terminal.Printable(nodes)}. Clients can keep their access there "
+                + "for up to 30 s; longer if the election timeout exceeds 5 s, or at a node before version 0.7 that is cut off");
+        }
+
+        return ExitCode.Ok;
+    }
+
     private static Command CreateCreate()
     {
         var name = new Option<string>("--name") { Description = "Name of the token, unique in the cluster", HelpName = "NAME", Required = true };
@@ -77,15 +91,16 @@ internal static class TokenCommand
     {
         var name = new Argument<string>("NAME") { Description = "Name of the token, as 'token list' shows it" };
         var (endpoint, yes) = (NodeClient.EndpointOption(), Confirmation.Option());
-        var command = new Command("remove", "Removes a token, and disconnects its clients within seconds.") { name, yes, endpoint };
-        command.SetAction(async (parsed, cancellation) =>
+        var command = new Command("remove", "Removes a token, disconnects its clients, and names the nodes that have not confirmed that.")
+        {
+            name, yes, endpoint,
+        };
+        command.SetAction((parsed, cancellation) =>
         {
             var token = parsed.GetValue(name)!;
             var path = $"{Path}/{UrlNames.Escape(token)}";
             Confirmation.Require(parsed, yes, $"Clients with the token {Terminal.Printable(token)} are disconnected.", token);
-            await NodeClient.SendAsync(parsed.GetValue(endpoint)!, HttpMethod.Delete, path, null, cancellation);
-            Console.Out.WriteLine($"removed {Terminal.Printable(token)}");
-            return ExitCode.Ok;
+            return RemoveAsync(parsed.GetValue(endpoint)!, path, $"removed {Terminal.Printable(token)}", cancellation);
         });
         return command;
     }

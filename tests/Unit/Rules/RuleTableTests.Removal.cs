@@ -1,0 +1,41 @@
+using RaftKv.AspNetCore.Http;
+using RaftKv.Consensus.Tenants;
+using RaftKv.Tests.Harness;
+using RaftKv.Tests.Unit.Server.Cli;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Rules;
+
+// The removal of tokens in a cluster.
+public sealed partial class RuleTableTests
+{
+    [SkippableFact]
+    public async Task A_removal_has_ended_the_token_at_each_node_that_it_does_not_name()
+    {
+        var node = await Cluster.StartAsync(3);
+        var generated = await Cluster.CreateTenantAsync(Shop);
+        var named = await Cluster.Tenants.Parts.Tokens.CreateTokenAsync("partner", TokenRole.ReadWrite, Shop, null, default);
+        var root = await Cluster.Tenants.Parts.Tokens.CreateTokenAsync("root", TokenRole.Administrator, null, null, default);
+        var callers = await Cluster.Nodes[1].ConnectAllAsync(Shop, named);
+        using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false });
+        Assert.Equal("204 ", await DeleteAsync("tokens/partner", RuleCluster.AdministratorToken));
+        await TokenEnded.CheckAsync(callers, caller => caller.GetAsync("k"));
+        Assert.Equal("204 n1, n2, n3", await DeleteAsync("tokens/root", root));
+
+        callers = await Cluster.Nodes[1].ConnectAllAsync(Shop, generated);
+        await Cluster.Nodes[2].StopAsync();
+        await Wait.UntilAsync(() => Cluster.Nodes.Take(2).All(other => other.Node.Runtime.Views.All(view => view.IsLeaderReachable)));
+        var (exitCode, text) = await BuiltProgram.RunAsync(
+            $"\"$0\" tenant revoke {Shop} --yes --endpoint {node.Endpoints.Http}", ("RAFTKV_TOKEN", RuleCluster.AdministratorToken));
+        Assert.Equal(0, exitCode);
+        Assert.StartsWith($"revoked all tokens of {Shop}\nraftkv: warning: not confirmed by n3. ", text, StringComparison.Ordinal);
+        await TokenEnded.CheckAsync(callers, caller => caller.GetAsync("k"));
+
+        async Task<string> DeleteAsync(string path, string token)
+        {
+            http.DefaultRequestHeaders.Authorization = new("Bearer", token);
+            using var answer = await http.DeleteAsync($"http://{node.Endpoints.Http}/v1/{path}");
+            return $"{(int)answer.StatusCode} {(answer.Headers.TryGetValues(TokenApi.UnconfirmedHeader, out var nodes) ? nodes.Single() : "")}";
+        }
+    }
+}
