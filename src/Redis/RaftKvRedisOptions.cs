@@ -38,7 +38,8 @@ public sealed class RaftKvRedisOptions
 
     /// <summary>
     /// Maximum number of connections at both addresses together. Defaults to 1,000. The port never takes more than a quarter of the files and
-    /// sockets that the process may open beside those of .NET and the node, unless that is less than 8.
+    /// sockets that the process may open beside those of .NET and the node, unless that is less than 8. Clients that have not signed in,
+    /// and administrators, have 8 to 128 further connections.
     /// </summary>
     public int MaxClients { get; set; } = 1000;
 

@@ -126,6 +126,7 @@ internal sealed partial class RedisPortService(
         var server = new RespServerBuilder(Node, logger, _administration)
         {
             MaxClients = Math.Min(settings.MaxClients, DescriptorBudget.OfProcess().MaxEmbeddedClients),
+            SpareConnections = DescriptorBudget.OfProcess().SpareBesideEmbedded(settings.MaxClients),
             MaxMemory = settings.MaxClientBytes,
             RequiresToken = settings.RequireToken,
             AllowsScripts = !settings.DisableScripts,
@@ -133,7 +134,7 @@ internal sealed partial class RedisPortService(
         }.Build();
         _host = new RespHost(server, plain, tls, certificate, forgiving);
         await _host.StartAsync(cancellationToken);
-        RespListeners.Observe(Node.Metrics, certificate, ("resp", server.Slots));
+        RespListeners.Observe(Node.Metrics, certificate, ("resp", server.Admission));
         (EndPoint, TlsEndPoint) = _host.EndPoints;
         foreach (var address in new[] { EndPoint, TlsEndPoint }.OfType<IPEndPoint>())
         {

@@ -16,12 +16,14 @@ internal static class HttpApi
     public static void Map(WebApplication app, NodeView node, AdministrationLog log, LoginLimiter logins, TokenUses uses)
     {
         UseMiddleware(app, node, log, new BrowserGuard(node.Web, node.Administrators is not null),
-            node.Administrators is { } administrators ? new AccessGuard(administrators, node.Tenants, log, logins, uses) : null);
+            node.Administrators is { } administrators ? new AccessGuard(administrators, node.Tenants, log, logins, uses) : null,
+            RequestAdmission.RunOnConnectionAsync);
         MapRoutes(app, node, log);
     }
 
     /// <summary>Adds routing and the steps before the handlers. A guard is null if the caller makes its check, or needs none.</summary>
-    public static void UseMiddleware(IApplicationBuilder app, NodeView node, AdministrationLog log, BrowserGuard? browsers, AccessGuard? tokens)
+    public static void UseMiddleware(IApplicationBuilder app, NodeView node, AdministrationLog log, BrowserGuard? browsers, AccessGuard? tokens,
+        Func<HttpContext, RequestDelegate, Task> admission)
     {
         app.Use(PathGuard.RunAsync);
         app.Use(NameInQuery.RunAsync);
@@ -43,6 +45,7 @@ internal static class HttpApi
             app.Use(browsers.RunAsync);
         if (tokens is not null)
             app.Use(tokens.RunAsync);
+        app.Use(admission);
         app.Use(new ActionLog(log).RunAsync);
         app.Use(IgnoredInput.RunAsync);
         if (node.Tenants is { } tenants)

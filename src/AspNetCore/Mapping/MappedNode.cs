@@ -93,7 +93,9 @@ internal sealed class MappedNode
             new AdministrationLog(loggers.CreateLogger(LogCategories.Administration), GuardedTime.Instance) { Trail = _node.Audit });
         var view = NodeView.Of(_node, rule.Administrators);
         var app = new ApplicationBuilder(services);
-        HttpApi.UseMiddleware(app, view, log, browsers: null, StartTokenGuard(rule, log, loggers));
+        var budget = DescriptorBudget.OfProcess() with { HttpConnections = _node.Options.HttpConnections };
+        var admission = RequestAdmission.ForApplication(budget.MaxMappedRequests, loggers.CreateLogger(LogCategories.Clients), GuardedTime.Instance);
+        HttpApi.UseMiddleware(app, view, log, browsers: null, StartTokenGuard(rule, log, loggers), admission.RunAsync);
         return app.UseEndpoints(routes => HttpApi.MapRoutes(routes, view, log)).Build();
     }
 

@@ -241,6 +241,16 @@ public sealed class RaftKvOptions
     public int ClientConnections { get; set => field = InRange(value); } = 1_000;
 
     /// <summary>
+    /// Maximum number of HTTP connections, or of the tenants' open requests with MapRaftKv. Defaults to what memory and open files allow.
+    /// Allowed: 0 to 1000000.
+    /// </summary>
+    /// <remarks>0 stands for the default. The tenants share the limit, and probes and administrators are served beyond it.</remarks>
+    [Setting(
+        "Maximum number of HTTP connections, or of the tenants' open requests with MapRaftKv",
+        Minimum = 0, Maximum = 1_000_000, Default = "what memory and open files allow", HasVariable = false)]
+    public int HttpConnections { get; set => field = InRange(value); }
+
+    /// <summary>
     /// Initial number of Raft groups; commands add and remove groups later. Defaults to that of the cluster, 8 in a new one.
     /// Allowed: 1 to 1024.
     /// </summary>

@@ -104,7 +104,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             TokenUses = new TokenUses(node.Tenants.Tokens, tokens, logger: admissionLog) { ElectionTimeout = node.Options.ElectionTimeout },
             Logins = node.Logins,
             Log = portLog,
-            MaxConnections = node.Options.ClientConnections,
+            Admission = new(".NET", node.Options.ClientConnections, ClientAdmission.DefaultSpare, admissionLog, node.Tenants.Catalogue.Clock),
         };
         node.Renewer.OnDefect = LogDefect;
         node.Routers.Memory.AttachTo(Runtime.Memory);

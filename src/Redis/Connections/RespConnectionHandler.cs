@@ -18,8 +18,7 @@ internal sealed class RespConnectionHandler(RespServer server) : ConnectionHandl
         var socket = connection.Features.Get<ReactorSocket>();
         var client = server.Open($"{connection.RemoteEndPoint}", $"{connection.LocalEndPoint}", socket?.Descriptor ?? -1);
         using var resp = new RespConnection(server, connection.Transport, server.PumpOf(client, socket?.Reactor), client) { Socket = socket };
-        if (connection.Features.Get<PendingLogins.Login>() is { } login)
-            login.LacksToken = () => client.Session.NeedsAuthentication;
+        client.Session.Place = connection.Features.Get<ClientAdmission.Place>();
         connection.Features.Get<ResetNotice>()?.SetReceiver(client.Disconnect);
         try
         {

@@ -40,7 +40,7 @@ internal sealed class RespServer : IClients
         _reactorOf = reactorOf ?? (static (_, _) => null);
         Context = context;
         context.Scripts = new ScriptService(context, CommandTable.Index);
-        Slots = CreateSlots(DefaultMaxClients);
+        Admission = CreateAdmission(DefaultMaxClients, SpareConnections);
         Memory = new ClientMemory(maxMemory ?? ClientMemory.DefaultLimit, () => _clients.Values, context.Logger);
         // One pump keeps two cores busy with sends, which are most of the work. More threads would take the cores from the shards.
         _pumps = new ReplyPump[Math.Max(1, Environment.ProcessorCount / 2)];
@@ -58,7 +58,7 @@ internal sealed class RespServer : IClients
 
     public ClientMemory Memory { get; }
 
-    public ConnectionSlots Slots { get; private init; }
+    public ClientAdmission Admission { get; private init; }
 
     public ICollection<ConnectedClient> Clients => _clients.Values;
 
@@ -68,13 +68,20 @@ internal sealed class RespServer : IClients
 
     public int MaxClients
     {
-        get => Slots.Limit;
-        init => Slots = CreateSlots(value);
+        get => Admission.Limit;
+        init => Admission = CreateAdmission(value, SpareConnections);
     }
+
+    /// <summary>Connections beyond <see cref="MaxClients"/>: see <see cref="ClientAdmission"/>.</summary>
+    public int SpareConnections
+    {
+        get;
+        init => Admission = CreateAdmission(MaxClients, field = value);
+    } = ClientAdmission.DefaultSpare;
 
     public long ConnectionsReceived => Volatile.Read(ref _lastId);
 
-    public long ConnectionsRefused => Slots.Refused;
+    public long ConnectionsRefused => Admission.Refused;
 
     public long CommandsProcessed => Volatile.Read(ref _commandsOfClosed) + _clients.Values.Sum(c => c.Session.Commands);
 
@@ -153,6 +160,5 @@ internal sealed class RespServer : IClients
         Reactors.Count > 1 && session.Keys is { Partitions: 1 } keys && keys.RouteOfPartition(0) is var route && route != PartitionRoute.Unknown
             ? _reactorOf(route.Group, session.Id) : null;
 
-    private ConnectionSlots CreateSlots(int limit) =>
-        new("RESP", limit, Context.Logger, GuardedTime.Instance) { Logins = Context.RequiresToken ? new PendingLogins() : null };
+    private ClientAdmission CreateAdmission(int limit, int spare) => new("RESP", limit, spare, Context.Logger, GuardedTime.Instance);
 }

@@ -33,9 +33,9 @@ internal sealed partial class SlowClientMonitor(RespServer server) : PeriodicChe
 
             // A client that was refused may wait: its tenant's tokens do not concern clients of the default tenant.
             client.LoginStartedAt = server.Context.RequiresToken && client.Session.NeedsAuthentication ? client.LoginStartedAt ?? now : null;
-            if (client.LoginStartedAt is { } asked && server.Context.Clock.GetElapsedTime(asked, now) >= PendingLogins.LoginTime)
+            if (client.LoginStartedAt is { } asked && server.Context.Clock.GetElapsedTime(asked, now) >= ClientAdmission.LoginTime)
             {
-                LogNoToken(server.Context.Logger, client.Session.Id, client.Session.RemoteAddress, (int)PendingLogins.LoginTime.TotalSeconds);
+                LogNoToken(server.Context.Logger, client.Session.Id, client.Session.RemoteAddress, (int)ClientAdmission.LoginTime.TotalSeconds);
                 client.Disconnect();
                 continue;
             }

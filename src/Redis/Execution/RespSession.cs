@@ -21,6 +21,9 @@ namespace RaftKv.Redis.Execution;
 /// </summary>
 internal sealed class RespSession(ServerContext server, IClients clients, long id, string remoteAddress, string localAddress) : IDisposable
 {
+    /// <summary>Error text of Redis.</summary>
+    public const string TooManyClients = "ERR max number of clients reached";
+
     /// <summary>Memory of a key in a transaction over several groups: its command and its result, with their copies.</summary>
     private const int KeyBytes = 384;
 
@@ -68,6 +71,9 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
 
     /// <summary>Rights of the client's token; null if the client has not shown one.</summary>
     public TokenGrant? Grant { get; private set; }
+
+    /// <summary>The connection's place at its port; null for a session without a socket.</summary>
+    public ClientAdmission.Place? Place { get; set; }
 
     /// <summary>Disconnects the client. Callable from any thread.</summary>
     public Action Disconnect { get; set; } = static () => { };
@@ -209,8 +215,8 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     }
 
     /// <summary>
-    /// Enters a tenant after a valid token. A client that is already in the tenant keeps its state. Returns a sentence
-    /// that names an exceeded quota, or null.
+    /// Enters a tenant after a valid token. A client that is already in the tenant keeps its state. Returns an error text
+    /// if the tenant's quota or the port has no room for the client, or null.
     /// </summary>
     public string? TryEnterTenant(string tenant, TenantRecord record, ulong revision, TokenGrant grant)
     {
@@ -222,7 +228,9 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
         if (_limiter is not null)
             _limiter.ApplyLimits(record);
         else if (TryUseLimiter(tenant, record) is { } refusal)
-            return refusal;
+            return $"{Replies.QuotaCode} {refusal}";
+        if (!TryTakePlace(ClientAdmission.OwnerOf(grant)))
+            return TooManyClients;
         if (isAnother)
         {
             (Tenant, ChannelScope) = (tenant, channels);
@@ -238,6 +246,15 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     /// <summary>Gives this session, which executes the commands of a script, the tenant and the rights of the script's caller.</summary>
     public void ActFor(RespSession caller) =>
         (Tenant, TenantId, ChannelScope, Grant, _databases) = (caller.Tenant, caller.TenantId, caller.ChannelScope, caller.Grant, caller._databases);
+
+    /// <summary>Counts the connection for an owner. Without a place, it ends after the reply, as in Redis.</summary>
+    private bool TryTakePlace(string owner)
+    {
+        if (Place?.TryEnter(owner) is not false)
+            return true;
+        ClosesAfterReply = true;
+        return false;
+    }
 
     private void Use(TokenGrant grant)
     {
@@ -280,12 +297,15 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
 
     /// <summary>
     /// Returns why a command is refused whatever its arguments are, or null. Reasons: missing authentication,
-    /// subscriptions in RESP2, an exceeded quota.
+    /// a full port, subscriptions in RESP2, an exceeded quota.
     /// </summary>
     public string? DescribeRefusal(RespCommand command)
     {
         if (NeedsAuthentication)
             return command.IsAllowedWithoutToken ? null : Replies.NotAuthenticated;
+        // Where no token is required, the first command shows that the client stays in the default tenant.
+        if (Place is { HasEntered: false } && !command.IsAllowedWithoutToken && !TryTakePlace(Tenant))
+            return TooManyClients;
         if (Grant is not null && DescribeMissingRole(command) is { } missing)
             return missing;
         if (IsInSubscribeMode && !command.IsAllowedWhileSubscribed)
@@ -476,6 +496,7 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     {
         _tokenUse?.Dispose();
         (_tokenUse, Grant) = (null, null);
+        Place?.Leave();
         foreach (var kind in Subscriber.Kinds)
         {
             foreach (var name in Subscriber.NamesOf(kind))

@@ -9,8 +9,8 @@ using RaftKv.Redis.Connections;
 
 namespace RaftKv.Redis.Listeners;
 
-/// <summary>An address for clients, with its limit of connections and the reply to refused ones.</summary>
-internal sealed record CappedEndpoint(EndPoint EndPoint, ConnectionSlots Slots, byte[] Refusal)
+/// <summary>An address for clients, with its admission, and the reply to clients for which the process has no descriptor.</summary>
+internal sealed record CappedEndpoint(EndPoint EndPoint, ClientAdmission Admission, byte[] Refusal)
 {
     /// <summary>Accepts the connections; null for Kestrel's sockets.</summary>
     public IConnectionListenerFactory? Transport { get; init; }
@@ -23,8 +23,8 @@ internal sealed record CappedEndpoint(EndPoint EndPoint, ConnectionSlots Slots, 
 }
 
 /// <summary>
-/// Limits the open connections of each endpoint. Excess connections are refused one by one, because refusing them in
-/// parallel would use as many descriptors as a client opens. The code that serves a connection releases its slot.
+/// Gives each connection a <see cref="ClientAdmission.Place"/> as a feature, which the code that serves it disposes. That happens before the
+/// next connection is accepted. Otherwise the connections would use as many descriptors as a client opens.
 /// </summary>
 internal sealed class CappedTransport(IConnectionListenerFactory sockets, IReadOnlyList<CappedEndpoint> cappedEndpoints) : IConnectionListenerFactory
 {
@@ -52,15 +52,19 @@ internal sealed class CappedTransport(IConnectionListenerFactory sockets, IReadO
             while (true)
             {
                 if (!capped.ServesProbes && capped.Container is { } clients)
-                    await clients.PauseAsync(capped.Slots.Used);
+                    await clients.PauseAsync(capped.Admission.Open);
                 var connection = await listener.AcceptAsync(cancellationToken);
                 var kestrel = connection?.Features.Get<IConnectionSocketFeature>();
                 if (kestrel is not null)
                     ClientKeepAlive.Enable(kestrel.Socket);
-                if ((kestrel?.Socket ?? connection?.Features.Get<ReactorSocket>()?.Socket) is { } socket)
-                    AddToContainer(connection!, socket);
-                if (connection is null || (!DescriptorReserve.IsShort && capped.Slots.TryAcquire()))
+                if (connection is null)
+                    return null;
+                if (!DescriptorReserve.IsShort)
+                {
+                    Admit(connection, kestrel?.Socket ?? connection.Features.Get<ReactorSocket>()?.Socket);
                     return connection;
+                }
+
                 await RefuseAsync(connection);
             }
         }
@@ -69,17 +73,18 @@ internal sealed class CappedTransport(IConnectionListenerFactory sockets, IReadO
 
         public ValueTask DisposeAsync() => listener.DisposeAsync();
 
-        private void AddToContainer(ConnectionContext connection, Socket socket)
+        private void Admit(ConnectionContext connection, Socket? socket)
         {
-            if (capped.Container is not { } clients)
-                return;
             var notice = new ResetNotice();
             connection.Features.Set(notice);
-            clients.Add(socket, capped.Slots.Used + 1, () =>
+            var place = capped.Admission.Accept(() =>
             {
                 connection.Abort();
                 notice.Send();
             });
+            connection.Features.Set(place);
+            if (socket is not null)
+                capped.Container?.Add(socket, capped.Admission.Open, place.Close);
         }
 
         private async Task RefuseAsync(ConnectionContext connection)

@@ -1,4 +1,5 @@
 using RaftKv.Engine.Io;
+using RaftKv.Hosting.Ports;
 using RaftKv.Redis.Connections;
 
 namespace RaftKv.Redis.Listeners;
@@ -10,11 +11,20 @@ namespace RaftKv.Redis.Listeners;
 /// <param name="Limit">Maximum number of open descriptors (RLIMIT_NOFILE).</param>
 internal sealed record DescriptorBudget(long Limit, int Nodes)
 {
-    private const int DefaultMaxHttpConnections = 512;
+    private const int FewHttpConnections = 512, MinClients = 8;
+
+    /// <summary>Spare connections of a port if no descriptors are left. They are part of <see cref="RuntimeDescriptors"/>.</summary>
+    private const int MinSpare = 8;
+
+    /// <summary>Memory of the process for each HTTP connection. One with the longest request line takes up to a quarter of it.</summary>
+    private const int ConnectionBytes = 4 << 20;
+
+    /// <summary>Approximate memory of an open request.</summary>
+    private const int RequestBytes = 32 << 10;
 
     /// <summary>
     /// Descriptors of the runtime, which keeps about 130 assemblies open and cannot load another one without a free
-    /// descriptor; and connections that are being refused.
+    /// descriptor; and the least spare connections of the ports.
     /// </summary>
     private const int RuntimeDescriptors = 224;
 
@@ -28,7 +38,8 @@ internal sealed record DescriptorBudget(long Limit, int Nodes)
     /// <summary>With fewer descriptors a node fails during its start or soon after, with an error of the runtime.</summary>
     public const int Minimum = RuntimeDescriptors + 32;
 
-    public static DescriptorBudget OfProcess(int nodes = 1) => new(ProcessLimits.MaxOpenFiles ?? int.MaxValue, nodes);
+    public static DescriptorBudget OfProcess(int nodes = 1) =>
+        new(ProcessLimits.MaxOpenFiles ?? int.MaxValue, nodes) { MemoryBytes = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / nodes };
 
     /// <summary>Descriptors that client connections cannot use.</summary>
     public long Reserve => RuntimeDescriptors + (NodeDescriptors * Nodes);
@@ -36,10 +47,35 @@ internal sealed record DescriptorBudget(long Limit, int Nodes)
     /// <summary>True if the operator should raise the limit.</summary>
     public bool IsTight => Limit < Reserve + 128;
 
-    public int MaxHttpConnections => (int)Math.Clamp((Limit - Reserve) / 8, 4, DefaultMaxHttpConnections);
+    /// <summary>The operator's limit for HTTP; 0 to follow the machine.</summary>
+    public int HttpConnections { get; init; }
 
-    public int MaxClients => (int)Math.Clamp(Limit - Reserve - MaxHttpConnections, 8, RespServer.DefaultMaxClients);
+    /// <summary>Memory of the process, bytes.</summary>
+    public long MemoryBytes { get; init; }
+
+    /// <summary>Limit of the server's HTTP port. By default it gets half of the descriptors that the Redis port leaves, if memory allows.</summary>
+    public int MaxHttpConnections => HttpConnections > 0 ? (int)Math.Min(HttpConnections, Math.Max(Free - MinClients, LeastHttpConnections))
+        : (int)Math.Clamp(
+            Math.Min((Free - RespServer.DefaultMaxClients) / 2, MemoryBytes / ConnectionBytes), LeastHttpConnections, RespServer.DefaultMaxClients);
+
+    public int MaxClients => (int)Math.Clamp(Free - MaxHttpConnections, MinClients, RespServer.DefaultMaxClients);
+
+    /// <summary>Connections of each of the two ports beyond its limit: see <see cref="ClientAdmission"/>.</summary>
+    public int SpareConnections => SpareOf((Free - MaxClients - MaxHttpConnections) / 2);
+
+    /// <summary>Limit of the open requests at an application's web server. By default only the end of descriptors or memory limits them.</summary>
+    public int MaxMappedRequests => HttpConnections > 0 ? HttpConnections
+        : (int)Math.Clamp(Math.Min(Free - ClientAdmission.DefaultSpare, MemoryBytes / RequestBytes), FewHttpConnections, int.MaxValue);
 
     /// <summary>Limit of Redis clients in an application, which needs most descriptors itself.</summary>
-    public int MaxEmbeddedClients => (int)Math.Clamp((Limit - Reserve) / 4, 8, int.MaxValue);
+    public int MaxEmbeddedClients => (int)Math.Clamp(Free / 4, MinClients, int.MaxValue);
+
+    private long Free => Limit - Reserve;
+
+    private int LeastHttpConnections => (int)Math.Clamp(Free / 8, 4, FewHttpConnections);
+
+    /// <summary>Returns the spare connections of a Redis port in an application.</summary>
+    public int SpareBesideEmbedded(int maxClients) => SpareOf((long)MaxEmbeddedClients - maxClients);
+
+    private static int SpareOf(long left) => (int)Math.Clamp(left, MinSpare, ClientAdmission.DefaultSpare);
 }

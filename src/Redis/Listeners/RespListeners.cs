@@ -1,4 +1,5 @@
 using System.Net;
+using System.Text;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using RaftKv.Engine;
@@ -6,6 +7,7 @@ using RaftKv.Engine.Sockets;
 using RaftKv.Hosting.Metrics;
 using RaftKv.Hosting.Ports;
 using RaftKv.Redis.Connections;
+using RaftKv.Redis.Execution;
 using RaftKv.Redis.Scripts;
 
 namespace RaftKv.Redis.Listeners;
@@ -21,17 +23,16 @@ internal static class RespListeners
 
     private const int Backlog = 1024;
 
-    /// <summary>Error text of Redis.</summary>
-    private static readonly byte[] TooManyClients = "-ERR max number of clients reached\r\n"u8.ToArray();
+    private static readonly byte[] TooManyClients = Encoding.ASCII.GetBytes($"-{RespSession.TooManyClients}\r\n");
 
     /// <summary>Returns the addresses for a <see cref="CappedTransport"/>. An address is null if its port is switched off.</summary>
     public static IEnumerable<CappedEndpoint> Cap(RespServer server, IPEndPoint? plain, IPEndPoint? tls)
     {
         var reactors = server.Reactors.Count > 0 ? new ReactorTransport(server.Reactors, Backlog) : null;
         if (plain is not null)
-            yield return new CappedEndpoint(plain, server.Slots, TooManyClients) { Transport = reactors };
+            yield return new CappedEndpoint(plain, server.Admission, TooManyClients) { Transport = reactors };
         if (tls is not null)
-            yield return new CappedEndpoint(tls, server.Slots, []) { Transport = reactors };
+            yield return new CappedEndpoint(tls, server.Admission, []) { Transport = reactors };
     }
 
     /// <summary>Serves the connections of one address, with TLS if there is a certificate.</summary>
@@ -41,16 +42,8 @@ internal static class RespListeners
         var tls = certificate is null ? null : new TlsAcceptor(certificate, server.Context.Clock, server.Context.Logger);
         listen.Run(async connection =>
         {
-            using var login = server.Slots.Logins?.Begin(connection.Abort);
-            connection.Features.Set(login);
-            try
-            {
-                await (tls is null ? serve(connection) : tls.ServeAsync(connection, serve));
-            }
-            finally
-            {
-                server.Slots.Release();
-            }
+            using var place = connection.Features.Get<ClientAdmission.Place>();
+            await (tls is null ? serve(connection) : tls.ServeAsync(connection, serve));
         });
     }
 
@@ -65,10 +58,10 @@ internal static class RespListeners
     }
 
     /// <summary>Adds the instruments for the connections of each protocol, and for the certificate.</summary>
-    public static void Observe(NodeMetrics metrics, CertificateFiles? certificate, params (string Name, ConnectionSlots Slots)[] protocols)
+    public static void Observe(NodeMetrics metrics, CertificateFiles? certificate, params (string Name, ClientAdmission Admission)[] protocols)
     {
-        foreach (var (name, slots) in protocols)
-            metrics.Requests.ObserveConnections(name, () => slots.Used);
+        foreach (var (name, admission) in protocols)
+            metrics.Requests.ObserveConnections(name, () => admission.Open);
         if (certificate is not null)
             metrics.Certificates["clients"] = () => certificate.ExpiresAt;
     }

@@ -16,6 +16,9 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
 {
     public required int MaxClients { get; init; }
 
+    /// <summary>Connections beyond <see cref="MaxClients"/>, for clients that have not signed in and for administrators.</summary>
+    public int SpareConnections { get; init; } = ClientAdmission.DefaultSpare;
+
     /// <summary>Memory limit of all connections, bytes; null for <see cref="ClientMemory.DefaultLimit"/>.</summary>
     public long? MaxMemory { get; init; }
 
@@ -85,6 +88,7 @@ internal sealed class RespServerBuilder(RaftKvNode node, ILogger logger, Adminis
         var server = new RespServer(context, maxMemory: maxMemory, reactors: runtime.Reactors, reactorOf: runtime.ReactorOf)
         {
             MaxClients = MaxClients,
+            SpareConnections = SpareConnections,
         };
         runtime.Memory.Track("Redis connections", MemoryPart.Requests, () => server.Memory.Used + channels.WaitingBytes);
         load.CountConnections = () => server.Count;

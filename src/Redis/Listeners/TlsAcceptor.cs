@@ -39,7 +39,7 @@ internal sealed partial class TlsAcceptor(CertificateFiles certificate, TimeProv
     {
         // A pending read ends only with its connection.
         await using var late = clock.CreateTimer(
-            static c => ((ConnectionContext)c!).Abort(), connection, PendingLogins.LoginTime, Timeout.InfiniteTimeSpan);
+            static c => ((ConnectionContext)c!).Abort(), connection, ClientAdmission.LoginTime, Timeout.InfiniteTimeSpan);
         var stop = connection.Features.Get<IConnectionLifetimeNotificationFeature>()?.ConnectionClosedRequested ?? CancellationToken.None;
         await using var registration = stop.UnsafeRegister(static c => ((ConnectionContext)c!).Abort(), connection);
         try

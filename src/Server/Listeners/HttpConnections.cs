@@ -6,10 +6,10 @@ using RaftKv.Hosting.Ports;
 namespace RaftKv.Server.Listeners;
 
 /// <summary>
-/// Serves HTTP connections, and disconnects clients that keep one of the few connections without a use: while the host stops, or without a
+/// Serves HTTP connections, and disconnects clients that keep a connection without a use: while the host stops, or without a
 /// valid token where one is required.
 /// </summary>
-internal sealed class HttpConnections(ConnectionSlots slots, TimeProvider clock)
+internal sealed class HttpConnections(bool requiresToken, TimeProvider clock)
 {
     /// <summary>Time for a client to finish sending a request or reading a response when the host stops.</summary>
     private static readonly TimeSpan StopTime = TimeSpan.FromSeconds(1);
@@ -19,20 +19,19 @@ internal sealed class HttpConnections(ConnectionSlots slots, TimeProvider clock)
         var turn = new ConnectionWait(clock);
         connection.Features.Set(turn);
         using var ended = new CancellationTokenSource();
-        using var login = slots.Logins?.Begin(connection.Abort);
-        login?.LacksToken = () => !turn.IsAdmitted;
+        using var place = connection.Features.Get<ClientAdmission.Place>();
+        place?.IsIdle = () => turn.ClientWaitTime > TimeSpan.Zero;
         var stopping = connection.Features.Get<IConnectionLifetimeNotificationFeature>()?.ConnectionClosedRequested ?? CancellationToken.None;
         try
         {
             await using var registration = stopping.UnsafeRegister(_ => _ = EndSlowAsync(connection, turn, ended.Token), null);
-            if (login is not null)
+            if (requiresToken)
                 _ = EndWithoutTokenAsync(connection, turn, ended.Token);
             await next(connection);
         }
         finally
         {
             await ended.CancelAsync();
-            slots.Release();
         }
     }
 
@@ -49,7 +48,7 @@ internal sealed class HttpConnections(ConnectionSlots slots, TimeProvider clock)
     /// <summary>Disconnects a client without an admitted request. A request in progress may still be admitted.</summary>
     private async Task EndWithoutTokenAsync(ConnectionContext connection, ConnectionWait turn, CancellationToken ended)
     {
-        await Task.Delay(PendingLogins.LoginTime, clock, ended).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.Delay(ClientAdmission.LoginTime, clock, ended).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         while (!ended.IsCancellationRequested && !turn.IsAdmitted && turn.ClientWaitTime == TimeSpan.Zero)
             await Task.Delay(StopTime, clock, ended).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!ended.IsCancellationRequested && !turn.IsAdmitted)

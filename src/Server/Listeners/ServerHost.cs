@@ -26,7 +26,7 @@ internal static partial class ServerHost
     /// <summary>Builds the host. It listens once it is started.</summary>
     /// <param name="certificate">Certificate of the ports with TLS; null if there are none.</param>
     public static WebApplication Build(RespServer server, NodeView node, ClientEndpoints endpoints, CertificateFiles? certificate = null,
-        LogLevel logLevel = LogLevel.Information, bool logsJson = false)
+        LogLevel logLevel = LogLevel.Information, bool logsJson = false, DescriptorBudget? budget = null)
     {
         // Only the command line configures the host. Other builders also read environment variables and an
         // appsettings.json in the working directory, which may be invalid or open another port.
@@ -38,20 +38,17 @@ internal static partial class ServerHost
         builder.Services.Configure<SocketTransportOptions>(RespListeners.Configure);
         foreach (var check in RespListeners.CreateChecks(server, certificate))
             builder.Services.AddSingleton<IHostedService>(_ => check);
-        var budget = DescriptorBudget.OfProcess();
+        budget ??= DescriptorBudget.OfProcess();
         if (budget.IsTight)
             LogFewDescriptors(server.Context.Logger, budget.Limit, server.MaxClients, budget.MaxHttpConnections);
-        var httpSlots = new ConnectionSlots("HTTP", budget.MaxHttpConnections, server.Context.Logger, TimeProvider.System)
-        {
-            Logins = node.Administrators is null ? null : new PendingLogins(),
-        };
+        var admission = new ClientAdmission("HTTP", budget.MaxHttpConnections, budget.SpareConnections, server.Context.Logger, TimeProvider.System);
         if (node.Metrics is { } metrics)
-            RespListeners.Observe(metrics, certificate, ("resp", server.Slots), ("http", httpSlots));
+            RespListeners.Observe(metrics, certificate, ("resp", server.Admission), ("http", admission));
         CappedEndpoint[] capped =
         [
             .. RespListeners.Cap(server, endpoints.Resp, endpoints.RespTls),
             .. new[] { endpoints.Http, endpoints.HttpTls }.OfType<IPEndPoint>()
-                .Select(address => new CappedEndpoint(address, httpSlots, NoAnswer) { ServesProbes = true }),
+                .Select(address => new CappedEndpoint(address, admission, NoAnswer) { ServesProbes = true }),
         ];
         // The last registration is used first.
         builder.Services.AddSingleton<IConnectionListenerFactory>(services => new CappedTransport(
@@ -64,9 +61,9 @@ internal static partial class ServerHost
             kestrel.Limits.MaxRequestBodySize = 64 << 10;
             // Paths and queries contain keys of up to 64 KiB, with three characters for each escaped byte.
             kestrel.Limits.MaxRequestLineSize = 256 << 10;
-            // An incomplete request occupies one of few connections.
+            // An incomplete request occupies a connection.
             kestrel.Limits.RequestHeadersTimeout = TimeSpan.FromSeconds(5);
-            var http = new HttpConnections(httpSlots, server.Context.Clock);
+            var http = new HttpConnections(requiresToken: node.Administrators is not null, server.Context.Clock);
             // The order is that of ClientEndpoints.
             if (endpoints.Resp is { } resp)
                 kestrel.Listen(resp, listen => RespListeners.Serve(listen, server));
@@ -105,7 +102,7 @@ internal static partial class ServerHost
         });
         listen.UseHttps(new TlsHandshakeCallbackOptions
         {
-            HandshakeTimeout = PendingLogins.LoginTime,
+            HandshakeTimeout = ClientAdmission.LoginTime,
             OnConnection = _ => new(TlsHandshake.OptionsFor(certificate.Context)),
         });
         listen.Use(next => connection =>

@@ -280,6 +280,28 @@ public sealed class ClientPortTests : IAsyncLifetime
         await Wait.UntilAsync(() => memory.Used == 0);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_read_waits_for_room_only_until_its_deadline_or_the_end_of_its_connection(bool isReset)
+    {
+        using var raw = await CreateTenantAsync("a");
+        await Node.Tenants.Open("a").PutAsync("k", new string('v', MaxValue));
+        FixBudget(10 * MaxValue);
+        var memory = Port.Memory;
+        using var unread = memory.Replies.Begin("a");
+        Assert.True(unread.TryGrow(2 * memory.Replies.Limit));
+        var answer = raw.ReadAsync(Get("k"), isReset ? 60_000u : 2_000u);
+        await Wait.UntilAsync(() => memory.Replies.IsContended || answer.IsCompleted);
+        if (isReset)
+            raw.Dispose();
+        else
+            Assert.Equal(OperationStatus.Deferred, (await answer).Status);
+        await Wait.UntilAsync(() => !memory.Replies.IsContended);
+        unread.Shrink(0);
+        await Wait.UntilAsync(() => memory.Used == 0);
+    }
+
     [Fact]
     public async Task A_transaction_keeps_no_input_that_a_frame_before_its_confirmation_could_wait_for()
     {

@@ -18,6 +18,11 @@ internal sealed class RuleCluster : IAsyncDisposable
 
     public string Folder { get; } = Directory.CreateTempSubdirectory("raftkv-test-").FullName;
 
+    public bool RequiresToken { get; init; } = true;
+
+    /// <inheritdoc cref="RuleNode.OpenFiles"/>
+    public long? OpenFiles { get; init; }
+
     public IReadOnlyList<RuleNode> Nodes => _nodes;
 
     public TenantDirectory Tenants => _nodes[0].Node.Tenants;
@@ -55,7 +60,7 @@ internal sealed class RuleCluster : IAsyncDisposable
                 HasOwnMemory = true,
             };
             configure?.Invoke(options);
-            _nodes.Add(new RuleNode(options));
+            _nodes.Add(new RuleNode(options) { RequiresToken = RequiresToken, OpenFiles = OpenFiles });
         }
 
         await Task.WhenAll(_nodes.Select(node => node.StartAsync(loggers ?? NullLoggerFactory.Instance)));

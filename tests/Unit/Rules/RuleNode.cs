@@ -6,6 +6,7 @@ using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
 using RaftKv.Hosting;
 using RaftKv.Redis.Audit;
+using RaftKv.Redis.Listeners;
 using RaftKv.Server.Cli;
 using RaftKv.Server.Listeners;
 using RaftKv.Tests.Harness.Io;
@@ -22,6 +23,11 @@ internal sealed class RuleNode : IAsyncDisposable
     public RuleNode(RaftKvOptions options) => Node = new RaftKvNode(options, files: Disk);
 
     public RaftKvNode Node { get; }
+
+    public bool RequiresToken { get; init; } = true;
+
+    /// <summary>The limit of descriptors from which those of the ports follow; null for that of the process.</summary>
+    public long? OpenFiles { get; init; }
 
     public InterposedFileSystem Disk { get; } = new(new PhysicalFileSystem()) { MaxFreeBytes = 1 << 30 };
 
@@ -42,7 +48,9 @@ internal sealed class RuleNode : IAsyncDisposable
         var certificate = options.ClientCertificateFile is { } file ? new CertificateFiles(file, options.ClientKeyFile!) : null;
         var asked = certificate is null ? new ClientEndpoints(AnyPort(), AnyPort()) : new(AnyPort(), AnyPort(), AnyPort(), AnyPort());
         _administration = new AdministrationLog(logger, TimeProvider.System) { Trail = Node.Audit };
-        _host = new HostRun(asked, [options], new() { RequireToken = true, LogLevel = "error" }).Build(Node, certificate, logger, _administration);
+        var descriptors = OpenFiles is { } files ? new(files, 1) : DescriptorBudget.OfProcess();
+        var run = new HostRun(asked, [options], new() { RequireToken = RequiresToken, LogLevel = "error" }) { Descriptors = descriptors };
+        _host = run.Build(Node, certificate, logger, _administration);
         await _host.StartAsync();
         Endpoints = asked.BoundBy(_host);
         ClientEndPoint = Node.Running.ClientListener!.EndPoint;

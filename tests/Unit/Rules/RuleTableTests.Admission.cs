@@ -87,7 +87,7 @@ public sealed partial class RuleTableTests
     [Fact]
     public async Task Connections_that_do_not_sign_in_keep_out_no_client()
     {
-        var node = await Cluster.StartAsync(1, o => o.ClientConnections = 2);
+        var node = await Cluster.StartAsync(1, o => o.ClientConnections = o.HttpConnections = 2);
         await ServedAtPorts.CheckAsync(async way =>
         {
             var silent = Enumerable.Range(0, 520).Select(_ => new TcpClient()).ToList();

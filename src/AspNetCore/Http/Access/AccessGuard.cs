@@ -45,7 +45,6 @@ internal sealed class AccessGuard(
             access = context.Request.RouteValues.ContainsKey("name") ? RouteAccess.ReadTenant : RouteAccess.AnyToken;
         if (access == RouteAccess.None || GrantOf(context) is not null)
         {
-            ConnectionWait.SetAdmitted(context);
             await next(context);
             return;
         }
@@ -87,7 +86,6 @@ internal sealed class AccessGuard(
         }
 
         context.Items[GrantKey] = grant;
-        ConnectionWait.SetAdmitted(context);
         var request = next(context);
         if (request.IsCompletedSuccessfully)
             return;

@@ -11,7 +11,7 @@ internal sealed class ConnectionWait(TimeProvider clock)
 
     private long _waitsForClientSince = clock.GetTimestamp();
 
-    /// <summary>True after a request that the node admits: with a valid token, or for a path that needs none.</summary>
+    /// <summary>True after a request that the node admits: with a valid token, or for a path that needs none. It can then stay idle.</summary>
     public bool IsAdmitted { get; private set; }
 
     /// <summary>Time for which the connection has waited for its client; zero while it waits for the node.</summary>

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Groups.Status;
 using RaftKv.Consensus.Tenants;
@@ -28,7 +29,6 @@ internal sealed class ClientPort : IDisposable
 
     private readonly Lock _gate = new();
     private readonly List<PortConnection> _connections = [];
-    private readonly FairAllowance<uint> _slots = new(ratio: 15);
     private readonly ConcurrentDictionary<uint, PortOwner> _owners = new();
     private readonly ITimer _timer;
     private List<GroupReport> _reported = [];
@@ -41,6 +41,7 @@ internal sealed class ClientPort : IDisposable
         Tenants = tenants;
         Audit = audit;
         Directory = new DirectoryCalls(new LocalTenantOperations(tenants), audit);
+        Admission = new(".NET", 1_000, ClientAdmission.DefaultSpare, NullLogger.Instance, Clock);
         _timer = Clock.CreateTimer(_ => Tick(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
 
@@ -72,19 +73,20 @@ internal sealed class ClientPort : IDisposable
 
     public CommandLimits Limits { get; init; } = CommandLimits.Default;
 
-    public int MaxConnections { get; init; } = 1_000;
+    public ClientAdmission Admission { get; init; }
 
     public ClientClock Clock => Tenants.Catalogue.Clock;
 
     public RequestMemory Memory => Tenants.Clients.Routers.Memory;
 
     /// <summary>Number of connections with a valid token.</summary>
-    public long Clients => _slots.Used;
+    public long Clients => Admission.Entered;
 
-    /// <summary>Takes over a new connection.</summary>
-    public PortConnection Accept(IFrameChannel channel, string address)
+    /// <summary>Takes over a new connection, with its place if it has one already.</summary>
+    public PortConnection Accept(IFrameChannel channel, string address, ClientAdmission.Place? place = null)
     {
-        var connection = new PortConnection(this, channel, address);
+        var connection = new PortConnection(this, channel, address, place ?? Admission.Accept(channel.Close));
+        place?.Close = connection.Close;
         lock (_gate)
         {
             _connections.Add(connection);
@@ -103,20 +105,6 @@ internal sealed class ClientPort : IDisposable
         lock (_gate)
             _connections.Remove(connection);
     }
-
-    /// <summary>Counts a connection. The clients of one tenant leave some connections to others.</summary>
-    public bool TryTakeSlot(uint owner)
-    {
-        lock (_slots)
-        {
-            var hasRoom = Clients < MaxConnections && (owner == OwnedSession.Administrator || _slots.HasRoom(owner, 1, MaxConnections));
-            if (hasRoom)
-                _slots.Add(owner, 1);
-            return hasRoom;
-        }
-    }
-
-    public void ReleaseSlot(uint owner) => _slots.Add(owner, -1);
 
     public PortOwner OwnerOf(uint id) => _owners.GetOrAdd(id, static (owner, runtime) => new PortOwner(owner, runtime), Runtime);
 

@@ -14,7 +14,7 @@ namespace RaftKv.Hosting.Remote;
 
 /// <summary>The node's end of a client's connection: its greeting, its token, its heartbeats and its memory. Thread-safe.</summary>
 /// <remarks>Invariant: nothing of a connection stays in the node after its requests have ended (<c>ClientPortTests</c>).</remarks>
-internal sealed class PortConnection(ClientPort port, IFrameChannel channel, string address) : IFrameReceiver
+internal sealed class PortConnection(ClientPort port, IFrameChannel channel, string address, ClientAdmission.Place place) : IFrameReceiver
 {
     /// <summary>Frames up to this length need no room in the node's memory.</summary>
     private const int FewBytes = 16 << 10;
@@ -37,7 +37,7 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
     private TokenUses.Use? _tokenUse;
     private bool _hasGreeted;
     private long _ticks, _heardAt, _sentAt;
-    private long _closesAt = (long)PendingLogins.LoginTime.TotalSeconds * ClientPort.TicksPerSecond;
+    private long _closesAt = (long)ClientAdmission.LoginTime.TotalSeconds * ClientPort.TicksPerSecond;
 
     // The allotment of the long frame that is arriving.
     private MemoryAccount.Allotment? _frame;
@@ -48,7 +48,7 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
 
     public string Address => address;
 
-    public bool IsStranger => _requests is null && !_isClosed;
+    public bool IsClosed => _isClosed;
 
     /// <inheritdoc cref="TokenUses.Use.IsConfirmed"/>
     public bool IsTokenConfirmed => _tokenUse is { IsConfirmed: true };
@@ -56,6 +56,8 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
     public Task Ended => _ended.Task;
 
     public UnsentAnswers Answers { get; } = new();
+
+    public MemoryWaits MemoryWaits { get; } = new();
 
     public bool HasFrameMemory => _frame is not null;
 
@@ -118,6 +120,8 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
         _isClosed = true;
         TakeFrameMemory()?.Dispose();
         EndRequests();
+        MemoryWaits.Close();
+        place.Dispose();
         port.Remove(this);
         _ended.TrySetResult();
         if (failure is InvalidDataException)
@@ -134,6 +138,7 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
             Close();
         if (_frame?.TryCharge(TickTime) is false || !Answers.TryCharge(TickTime))
             Close();
+        MemoryWaits.Expire(port.Runtime.Now);
         if (_requests is not { } requests)
             return;
         if (status is not null)
@@ -239,10 +244,10 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
             if (record is not null)
                 limiter!.ApplyLimits(record);
             var refusal = limiter?.TryAddConnection();
-            if (refusal is null && !port.TryTakeSlot(requests.Owner.Id))
+            if (refusal is null && !place.TryEnter(ClientAdmission.OwnerOf(grant)))
             {
                 limiter?.RemoveConnection();
-                refusal = $"the node has no room for another such client: {nameof(RaftKvOptions.ClientConnections)} is {port.MaxConnections}";
+                refusal = $"the node has no room for another such client: {nameof(RaftKvOptions.ClientConnections)} is {port.Admission.Limit}";
             }
 
             if (refusal is not null)
@@ -276,7 +281,7 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
             _requests = null;
             _tokenUse?.Dispose();
             _limiter?.RemoveConnection();
-            port.ReleaseSlot(requests.Owner.Id);
+            place.Leave();
             requests.Dispose();
         }
     }

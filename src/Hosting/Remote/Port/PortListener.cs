@@ -10,29 +10,23 @@ using RaftKv.Hosting.Ports;
 
 namespace RaftKv.Hosting.Remote;
 
-/// <summary>The socket of the port for clients. It limits the connections, performs the TLS handshakes, and watches the files.</summary>
+/// <summary>The socket of the port for clients. It accepts the connections, performs the TLS handshakes, and watches the files.</summary>
 internal sealed class PortListener : IDisposable
 {
     /// <summary>Free file descriptors that clients must leave to the log, the store, the peers and the runtime.</summary>
     private const int SpareDescriptors = 128;
-
-    /// <summary>Connections beyond <see cref="ClientPort.MaxConnections"/>, on which further clients learn why they are refused.</summary>
-    private const int SpareConnections = 128;
 
     private static readonly TimeSpan AcceptPause = TimeSpan.FromMilliseconds(100);
 
     private readonly ClientPort _port;
     private readonly Socket _socket;
     private readonly CertificateFiles? _certificate;
-    private readonly PendingLogins _logins = new();
-    private readonly ConnectionSlots _slots;
     private readonly List<PeriodicCheck> _checks = [];
     private volatile bool _isClosed;
 
     private PortListener(ClientPort port, RaftKvOptions options, IPEndPoint address, ILogger logger)
     {
         _port = port;
-        _slots = new(".NET", int.CreateSaturating((long)port.MaxConnections + SpareConnections), logger, port.Clock) { Logins = _logins };
         _certificate = options.ClientCertificateFile is { } file ? new CertificateFiles(file, options.ClientKeyFile!) : null;
         if (port.Tokens.Load() is { } problem)
             throw new InvalidDataException($"the token file is invalid: {problem}");
@@ -90,6 +84,13 @@ internal sealed class PortListener : IDisposable
         _socket.Dispose();
     }
 
+    /// <summary>Tells the connection too, because it does not read while it waits for memory.</summary>
+    private static void Reset(Socket socket, ClientAdmission.Place place)
+    {
+        socket.Dispose();
+        place.Close();
+    }
+
     private async Task AcceptAsync()
     {
         while (!_isClosed)
@@ -97,12 +98,8 @@ internal sealed class PortListener : IDisposable
             try
             {
                 if (ClientSockets.OfProcess is { } clients)
-                    await clients.PauseAsync(_slots.Used).ConfigureAwait(false);
-                var socket = await _socket.AcceptAsync().ConfigureAwait(false);
-                if (_slots.TryAcquire())
-                    _ = ServeAsync(socket);
-                else
-                    socket.Dispose();
+                    await clients.PauseAsync(_port.Admission.Open).ConfigureAwait(false);
+                _ = ServeAsync(await _socket.AcceptAsync().ConfigureAwait(false));
             }
             catch (Exception e) when (e is SocketException or ObjectDisposedException)
             {
@@ -119,7 +116,8 @@ internal sealed class PortListener : IDisposable
         try
         {
             address = socket.RemoteEndPoint!.ToString()!;
-            if (MaxOpenFiles is { } limit && ProcessLimits.CountFree(limit, SpareDescriptors) < SpareDescriptors && !_logins.TryDisconnectOldest())
+            if (MaxOpenFiles is { } limit && ProcessLimits.CountFree(limit, SpareDescriptors) < SpareDescriptors
+                && !_port.Admission.TryCloseStranger())
             {
                 socket.Dispose();
                 _port.Log.OnRefused(address, "the process has few free file descriptors; raise the limit (ulimit -n)");
@@ -127,12 +125,10 @@ internal sealed class PortListener : IDisposable
             }
 
             socket.NoDelay = true;
-            ClientSockets.OfProcess?.Add(socket, _slots.Used, socket.Dispose);
-            using var login = _logins.Begin(socket.Dispose);
+            using var place = _port.Admission.Accept(socket.Dispose);
+            ClientSockets.OfProcess?.Add(socket, _port.Admission.Open, () => Reset(socket, place));
             stream = _certificate is null ? new NetworkStream(socket, ownsSocket: true) : await ShakeHandsAsync(socket).ConfigureAwait(false);
-            var connection = _port.Accept(new StreamChannel(stream), address);
-            login.LacksToken = () => connection.IsStranger;
-            await connection.Ended.ConfigureAwait(false);
+            await _port.Accept(new StreamChannel(stream), address, place).Ended.ConfigureAwait(false);
         }
 #pragma warning disable CA1031 // a stranger's bytes end only its connection
         catch (Exception e)
@@ -142,16 +138,12 @@ internal sealed class PortListener : IDisposable
             if (e is AuthenticationException)
                 _port.Log.OnRefused(address, $"the TLS handshake failed: {e.GetBaseException().Message}");
         }
-        finally
-        {
-            _slots.Release();
-        }
     }
 
     private async Task<Stream> ShakeHandsAsync(Socket socket)
     {
         using var handshake = new TlsHandshake();
-        using var timeout = new TimeLimit(PendingLogins.LoginTime);
+        using var timeout = new TimeLimit(ClientAdmission.LoginTime);
         var tls = new SslStream(new HandshakeStream(socket, handshake));
         try
         {

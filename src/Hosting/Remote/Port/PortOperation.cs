@@ -246,7 +246,7 @@ internal sealed class PortOperation : Operation, IRemoteCaller, IPoolWork
         var limit = CommandLink.LimitFor(NeededBytes);
         _lackedBytes = 0;
         Begin();
-        if (Connection.Port.Runtime.Now >= Deadline)
+        if (Connection.Port.Runtime.Now >= Deadline || Connection.IsClosed)
             Defer(new(RefusalKind.Overloaded, "the node had no room for the result"));
         else if (Type == RequestType.Transaction)
             RunTransaction(Router!, limit);
@@ -263,8 +263,8 @@ internal sealed class PortOperation : Operation, IRemoteCaller, IPoolWork
             return false;
         Result.Dispose();
         Reply.Shrink(0);
-        if (Reply.GrowOrWait(RequestMemory.ReplyCopies * (NeededBytes > 0 ? CommandLink.LimitFor(NeededBytes) : _lackedBytes), Continue))
-            Continue();
+        var bytes = RequestMemory.ReplyCopies * (NeededBytes > 0 ? CommandLink.LimitFor(NeededBytes) : _lackedBytes);
+        Connection.MemoryWaits.Begin(Reply, bytes, Deadline, Continue);
         return true;
 
         void Continue() => Connection.Port.Clock.Continue(this);

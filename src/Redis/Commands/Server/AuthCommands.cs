@@ -82,7 +82,7 @@ internal static class AuthCommands
         if (stored is not null)
             s.Server.TokenUses.Confirmations?.Add(stored, claim.AskedAt);
         if (s.TryEnterTenant(claim.Tenant, record, tenant.Revision, grant) is { } refusal)
-            s.Writer.Error($"{Replies.QuotaCode} {refusal}");
+            s.Writer.Error(refusal);
         else
             claim.Then(s);
         return true;

@@ -34,6 +34,8 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
 
     private static readonly TimeSpan QuickSearch = TimeSpan.FromSeconds(1);
 
+    public DescriptorBudget Descriptors { get; init; } = DescriptorBudget.OfProcess(nodes.Count);
+
     /// <summary>True if the log of the start follows the output of the call for readiness, with one entry for each kind of warning.</summary>
     public bool HoldsLogUntilReady { get; init; }
 
@@ -228,16 +230,18 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
     {
         var options = node.Options;
         var administrators = settings.RequireToken ? OpenToken(node.Running.Open.Directory, logger) : null;
+        var budget = Descriptors with { HttpConnections = options.HttpConnections };
         var server = new RespServerBuilder(node, logger, administration)
         {
-            MaxClients = DescriptorBudget.OfProcess(nodes.Count).MaxClients,
+            MaxClients = budget.MaxClients,
+            SpareConnections = budget.SpareConnections,
             RequiresToken = settings.RequireToken,
             AllowsScripts = !settings.DisableScripts,
             Administrators = administrators,
             InitialEvents = settings.InitialEvents,
         }.Build();
         var view = NodeView.Of(node, administrators) with { Web = settings.ToWebSettings(options.Members) };
-        return ServerHost.Build(server, view, endpoints, certificate, settings.MinimumLevel, settings.LogsJson);
+        return ServerHost.Build(server, view, endpoints, certificate, settings.MinimumLevel, settings.LogsJson, budget);
     }
 
     /// <summary>Opens the administrator's token. A new one appears whole, because an empty file would lock all administrators out.</summary>

@@ -118,7 +118,7 @@ public sealed class ClientSocketsTests : IDisposable
         using var held = input.Begin("default");
         Assert.True(held.TryGrow(2 * MiB));
         var sockets = new ClientSockets(new(_root), Limit) { Inspect = static _ => new TcpState(7 * MiB, 5000, 0, 0) };
-        var port = new CappedEndpoint(new IPEndPoint(IPAddress.Loopback, 0), node.Server.Slots, []) { Container = sockets };
+        var port = new CappedEndpoint(new IPEndPoint(IPAddress.Loopback, 0), node.Server.Admission, []) { Container = sockets };
         var transport = new SocketTransportFactory(Options.Create(new SocketTransportOptions()), NullLoggerFactory.Instance);
         await using var listener = await new CappedTransport(transport, [port]).BindAsync(port.EndPoint);
         using var client = new TcpClient();

@@ -13,9 +13,11 @@ public sealed class DescriptorBudgetTests
         {
             foreach (var nodes in new[] { 1, 3 })
             {
-                var budget = new DescriptorBudget(limit, nodes);
+                var budget = new DescriptorBudget(limit, nodes) { MemoryBytes = 64L << 30, HttpConnections = limit % 2 == 0 ? 0 : 30_000 };
+                // The reserve includes eight spare connections of each port.
+                var spare = 2 * (budget.SpareConnections - 8);
                 if (limit >= budget.Reserve + 12)
-                    Assert.InRange(budget.MaxClients + budget.MaxHttpConnections + budget.Reserve, 0, limit);
+                    Assert.InRange(budget.MaxClients + budget.MaxHttpConnections + spare + budget.Reserve, 0, limit);
             }
         }
     }
@@ -29,6 +31,21 @@ public sealed class DescriptorBudgetTests
     public void Clients_can_use_the_remaining_descriptors_up_to_the_default_of_Redis(long limit, int clients, int http)
     {
         var budget = new DescriptorBudget(limit, 1);
+        Assert.Equal((clients, http), (budget.MaxClients, budget.MaxHttpConnections));
+    }
+
+    [Theory]
+    [InlineData(1024, 64_000, 0, 616, 88)]
+    [InlineData(20_000, 64_000, 0, 10_000, 4_840)]
+    [InlineData(1_000_000, 64_000, 0, 10_000, 10_000)]
+    [InlineData(1_000_000, 8_000, 0, 10_000, 2_000)]
+    [InlineData(1_000_000, 200, 0, 10_000, 512)]
+    [InlineData(1_000_000, 200, 50_000, 10_000, 50_000)]
+    [InlineData(1024, 200, 300, 404, 300)]
+    [InlineData(1024, 200, 50_000, 8, 696)]
+    public void The_limit_of_HTTP_follows_descriptors_and_memory_or_its_setting(long limit, long mebibytes, int setting, int clients, int http)
+    {
+        var budget = new DescriptorBudget(limit, 1) { MemoryBytes = mebibytes << 20, HttpConnections = setting };
         Assert.Equal((clients, http), (budget.MaxClients, budget.MaxHttpConnections));
     }
 

@@ -24,7 +24,7 @@ public sealed class KeepAliveTests
         Skip.IfNot(File.Exists("/proc/net/tcp"), "only Linux shows the timers of sockets");
         using var reactor = new Reactor();
         var endpoint = new CappedEndpoint(
-            new IPEndPoint(IPAddress.Loopback, 0), new ConnectionSlots("test", 1, NullLogger.Instance, TimeProvider.System), [])
+            new IPEndPoint(IPAddress.Loopback, 0), new ClientAdmission("test", 1, 8, NullLogger.Instance, TimeProvider.System), [])
         {
             Transport = hasReactor ? new ReactorTransport([reactor], backlog: 1) : null,
         };

@@ -24,12 +24,12 @@ public sealed class PendingLoginTests
         await using var app = await StartAsync(fixture);
         using var known = await ConnectAsync(app, login, "+OK\r\n");
         var silent = new List<Socket>();
-        for (var i = 0; i < 10; i++)
+        for (var i = 0; i < 200; i++)
             silent.Add(await ConnectAsync(app, "PING\r\n", "-NOAUTH"));
         using var late = await ConnectAsync(app, login, "+OK\r\n");
         Assert.Equal("+PONG\r\n", await AskAsync(known, "PING\r\n"));
         // Both places are taken by clients with tokens.
-        using var refused = await ConnectAsync(app, "", "-ERR max number of clients reached");
+        using var refused = await ConnectAsync(app, login, "-ERR max number of clients reached");
         silent.ForEach(s => s.Dispose());
         await app.StopAsync();
     }
@@ -41,7 +41,7 @@ public sealed class PendingLoginTests
         await using var app = await StartAsync(fixture);
         using var one = await ConnectAsync(app, "PING\r\n", "+PONG\r\n");
         using var two = await ConnectAsync(app, "PING\r\n", "+PONG\r\n");
-        using var refused = await ConnectAsync(app, "", "-ERR max number of clients reached");
+        using var refused = await ConnectAsync(app, "PING\r\n", "-ERR max number of clients reached");
         Assert.Equal(("+PONG\r\n", "+PONG\r\n"), (await AskAsync(one, "PING\r\n"), await AskAsync(two, "PING\r\n")));
         await app.StopAsync();
     }

@@ -299,7 +299,8 @@ public sealed class RedisPortTests : IDisposable
         Assert.EndsWith(" 2000000", await client.AskAsync("CONFIG GET maxmemory-clients", lines: 5), StringComparison.Ordinal);
         Assert.EndsWith(" xK", await client.AskAsync("CONFIG GET notify-keyspace-events", lines: 5), StringComparison.Ordinal);
         using var excess = await Client.ConnectAsync(host);
-        Assert.Equal("-ERR max number of clients reached", await excess.ReadAsync());
+        Assert.Equal("-ERR max number of clients reached", await excess.AskAsync($"AUTH {token}"));
+        Assert.Null(await excess.ReadAsync());
 
         await cluster.Nodes[0].Node.Tenants.RevokeTokensAsync("default");
         while (await client.ReadAsync() is { } line)

@@ -237,6 +237,7 @@ public sealed class ServerHostTests
         await SendAllAsync(two, "INFO clients\r\n");
         Assert.Contains("connected_clients:2\r\nmaxclients:2\r\n", await ReceiveAsync(two, 80), StringComparison.Ordinal);
         using var three = await ConnectAsync(app);
+        await SendAllAsync(three, "PING\r\n");
         Assert.Equal("-ERR max number of clients reached\r\n", await ReceiveAsync(three, 100));
         one.Dispose();
         // The slot is free when the server has detected that the client is gone.

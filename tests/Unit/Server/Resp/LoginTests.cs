@@ -20,7 +20,7 @@ public sealed class LoginTests
         Assert.Equal("+OK\r\n", known.Send($"AUTH orders {token}\r\n"));
         Assert.Equal("+OK\r\n", reset.Send($"AUTH orders {token}\r\n"));
         watch.CheckClients();
-        clock.Now += PendingLogins.LoginTime - TimeSpan.FromSeconds(1);
+        clock.Now += ClientAdmission.LoginTime - TimeSpan.FromSeconds(1);
         Assert.Equal(NoAuth, busy.Send("GET a\r\n"));
         Assert.Equal("+RESET\r\n", reset.Send("RESET\r\n"));
         watch.CheckClients();
@@ -29,7 +29,7 @@ public sealed class LoginTests
         watch.CheckClients();
         Assert.True(silent.IsClosed && busy.IsClosed);
         Assert.False(known.IsClosed || reset.IsClosed);
-        clock.Now += PendingLogins.LoginTime;
+        clock.Now += ClientAdmission.LoginTime;
         watch.CheckClients();
         Assert.True(reset.IsClosed);
         clock.Now += TimeSpan.FromDays(10);

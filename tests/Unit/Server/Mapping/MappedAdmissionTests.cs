@@ -1,0 +1,46 @@
+using System.Net;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
+using RaftKv.AspNetCore;
+using RaftKv.Tests.Harness;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Server.Mapping;
+
+[Trait(Tier.Name, Tier.Gate)]
+public sealed class MappedAdmissionTests
+{
+    private const int Limit = 8;
+
+    [Theory]
+    [InlineData(HttpProtocols.Http1)]
+    [InlineData(HttpProtocols.Http2)]
+    public async Task The_watches_of_one_tenant_keep_nobody_out_and_only_one_of_them_ends(HttpProtocols protocol)
+    {
+        await using var cluster = await PatientCluster.StartAsync(1, o => o.HttpConnections = Limit);
+        await cluster.Nodes[0].Node.Tenants.CreateAsync("other");
+        await using var web = await MappedApplication.StartAsync(cluster.Nodes[0], app => app.MapRaftKv("/raftkv").AllowAnonymous(),
+            builder => builder.WebHost.ConfigureKestrel(kestrel => kestrel.ConfigureEndpointDefaults(listen => listen.Protocols = protocol)));
+        // With HTTP/2 all requests share one connection, as those of a proxy do.
+        web.Client.DefaultRequestVersion = protocol == HttpProtocols.Http2 ? HttpVersion.Version20 : HttpVersion.Version11;
+        web.Client.DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact;
+        var watches = new List<Task>();
+        for (var i = 0; i < Limit; i++)
+        {
+            var watch = await GetAsync("v1/tenants/default/watch");
+            Assert.Equal(HttpStatusCode.OK, watch.StatusCode);
+            watches.Add(watch.Content.CopyToAsync(Stream.Null));
+        }
+
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, (await GetAsync("v1/tenants/default/watch")).StatusCode);
+        Assert.Equal(HttpStatusCode.OK, (await GetAsync("healthz")).StatusCode);
+        Assert.Equal(HttpStatusCode.OK, (await GetAsync("v1/cluster")).StatusCode);
+        Assert.Equal(HttpStatusCode.OK, (await GetAsync("v1/tenants/other/watch")).StatusCode);
+        Assert.Same(watches[^1], await Task.WhenAny(watches).WithPatience());
+        Assert.Single(watches, watch => watch.IsCompleted);
+
+        Task<HttpResponseMessage> GetAsync(string path) =>
+            web.Client.GetAsync(new Uri($"{web.Origin}/raftkv/{path}"), HttpCompletionOption.ResponseHeadersRead);
+    }
+}
