@@ -49,10 +49,12 @@ internal sealed class TenantAuthorization<TUser>(IHttpContextAccessor requests, 
     /// <remarks>A ticket has only the name of its tenant. After a drop or a restore, that can be the name of another customer.</remarks>
     public async Task<bool> HasUserAsync(IServiceProvider scope, string tenant, ClaimsPrincipal login, CancellationToken cancellationToken)
     {
+        if (TenantStamps.FindOrigins(login, identity.Value).Any(origin => origin != tenant))
+            return false;
         var (claims, users) = (identity.Value.ClaimsIdentity, scope.GetRequiredService<IUserStore<TUser>>());
         try
         {
-            foreach (var own in login.Identities.Where(each => TenantStamps.FindOrigins(new(each), identity.Value).Contains(tenant)))
+            foreach (var own in login.Identities.Where(each => TenantStamps.FindOrigins(new(each), identity.Value).Any()))
             {
                 var user = own.FindFirst(claims.UserIdClaimType) is { } id ? await users.FindByIdAsync(id.Value, cancellationToken) : null;
                 if (user is null || !TenantStamps.AreOfOneUser(user.SecurityStamp, own.FindFirst(claims.SecurityStampClaimType)?.Value))

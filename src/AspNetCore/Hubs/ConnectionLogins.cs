@@ -4,12 +4,14 @@ using RaftKv.Hosting;
 
 namespace RaftKv.AspNetCore.Hubs;
 
-/// <summary>Closes a connection whose tenant has lost its user, by a deletion or a restore. SignalR authorizes a WebSocket only once.</summary>
+/// <summary>Closes a connection whose tenant does not have its user, as after a restore. SignalR authorizes a WebSocket only once.</summary>
 /// <remarks>Invariant: no call of a hub begins after its user is gone, and a silent connection is closed too (<c>HubLoginTests</c>).</remarks>
 /// <param name="tenants">Knows the tenant of the running connection.</param>
 /// <param name="users">Null if the tenants store no users.</param>
 internal sealed class ConnectionLogins(ConnectionTenants tenants, ILoginCheck? users = null) : IHubFilter
 {
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(500);
+
     /// <summary>Time between the checks of a connection that only listens.</summary>
     public TimeSpan Interval { get; init; } = TimeSpan.FromSeconds(10);
 
@@ -29,27 +31,46 @@ internal sealed class ConnectionLogins(ConnectionTenants tenants, ILoginCheck? u
 
     private async Task RequireUserAsync(HubCallerContext caller)
     {
-        if (users is null || tenants.Current is not { } tenant || caller.User is not { } login)
-            return;
-        await using var scope = new AsyncServiceScope(tenants.CreateScope());
-        if (await users.HasUserAsync(scope.ServiceProvider, tenant.Name, login, caller.ConnectionAborted))
+        if (await HasUserAsync(caller))
             return;
         caller.Abort();
         throw new HubException("The tenant does not have the user of the login.");
     }
 
+    /// <summary>Waits for an answer. After an exception, SignalR would drop a call without a result, and tell a new client not to return.</summary>
+    private async Task<bool> HasUserAsync(HubCallerContext caller)
+    {
+        if (users is null || tenants.Current is not { } tenant || caller.User is not { } login)
+            return true;
+        await using var scope = new AsyncServiceScope(tenants.CreateScope());
+        while (true)
+        {
+            try
+            {
+                return await users.HasUserAsync(scope.ServiceProvider, tenant.Name, login, caller.ConnectionAborted);
+            }
+            catch (RaftKvException e) when (e is UnavailableException or QuotaExceededException)
+            {
+                await Task.Delay(RetryPause, Ambient.Time, caller.ConnectionAborted);
+            }
+        }
+    }
+
     private async Task WatchAsync(HubCallerContext caller)
     {
-        while (!caller.ConnectionAborted.IsCancellationRequested)
+        try
         {
-            // After an outage or a refusal by the quota, the next round asks again.
-            await CheckLaterAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            do
+            {
+                await Task.Delay(Interval, Ambient.Time, caller.ConnectionAborted);
+            }
+            while (await HasUserAsync(caller));
+        }
+        catch (Exception e) when (e is not OutOfMemoryException)
+        {
+            // The connection has ended, or its user cannot be read.
         }
 
-        async Task CheckLaterAsync()
-        {
-            await Task.Delay(Interval, Ambient.Time, caller.ConnectionAborted);
-            await RequireUserAsync(caller);
-        }
+        caller.Abort();
     }
 }

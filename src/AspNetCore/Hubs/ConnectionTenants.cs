@@ -1,3 +1,4 @@
+using System.Runtime.ExceptionServices;
 using System.Security.Claims;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Http.Features.Authentication;
@@ -33,8 +34,13 @@ internal sealed class ConnectionTenants(IServiceProvider services, IUserIdProvid
         return users.GetUserId(connection);
     }
 
-    /// <summary>Without a tenant, the scope asks the resolver itself. So only a hub that needs a tenant gets the resolver's exception.</summary>
-    public IServiceScope CreateScope() => Current is { } tenant ? TenantScope.Create(services, tenant) : _scopes.CreateScope();
+    /// <summary>Only a hub that needs a tenant gets the resolver's exception. A tenant that it found later would have no checks.</summary>
+    public IServiceScope CreateScope() => _running.Value switch
+    {
+        { Tenant: { } tenant } => TenantScope.Create(services, tenant),
+        { Failure: { } failure } => TenantScope.CreateFailed(services, failure),
+        _ => _scopes.CreateScope(),
+    };
 
     /// <summary>SignalR asks for the id again in the request that refreshes a login, and refuses the refresh after an exception.</summary>
     private void CheckRefresh(Running running, ClaimsPrincipal user)
@@ -68,6 +74,7 @@ internal sealed class ConnectionTenants(IServiceProvider services, IUserIdProvid
         catch (Exception e) when (e is not OutOfMemoryException)
         {
             // The connection may be anonymous or closed, and its hub may need no tenant. See CreateScope.
+            running.Failure = ExceptionDispatchInfo.Capture(e);
         }
     }
 
@@ -76,6 +83,8 @@ internal sealed class ConnectionTenants(IServiceProvider services, IUserIdProvid
         public CancellationToken Ended => ended;
 
         public CurrentTenant? Tenant { get; set; }
+
+        public ExceptionDispatchInfo? Failure { get; set; }
 
         public ClaimsPrincipal? RefreshedUser { get; set; }
     }

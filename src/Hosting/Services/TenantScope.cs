@@ -1,3 +1,4 @@
+using System.Runtime.ExceptionServices;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using RaftKv.Consensus.Tenants;
@@ -11,6 +12,7 @@ namespace RaftKv.Hosting;
 internal sealed class TenantScope
 {
     private CurrentTenant? _current;
+    private ExceptionDispatchInfo? _failure;
 
     /// <summary>Name of the tenant that the scope has; null until it is given or first asked for.</summary>
     public string? InUse => _current?.Name;
@@ -56,6 +58,14 @@ internal sealed class TenantScope
         return scope;
     }
 
+    /// <summary>Creates a scope in which a request for the tenant gets the exception of an earlier one, and does not ask the resolver.</summary>
+    public static IServiceScope CreateFailed(IServiceProvider services, ExceptionDispatchInfo failure)
+    {
+        var scope = services.CreateScope();
+        scope.ServiceProvider.GetRequiredService<TenantScope>()._failure = failure;
+        return scope;
+    }
+
     /// <summary>Opens a customer's tenant. The name can come from a stranger, so the messages do not quote it.</summary>
     /// <param name="services">Services of the application.</param>
     /// <param name="name">Name of the tenant.</param>
@@ -75,6 +85,7 @@ internal sealed class TenantScope
     {
         if (_current is not null)
             return _current;
+        _failure?.Throw();
         var resolver = ResolverOf(scope);
         // The container checks this only during development.
         if (ReferenceEquals(scope, resolver.Root))

@@ -75,6 +75,46 @@ public sealed class HubLoginTests
         await AssertClosedWithoutResultAsync(late);
     }
 
+    /// <summary>With long polling, a second poll can bring another user before the handshake, while the resolver sees the first address.</summary>
+    [Fact]
+    public async Task The_login_of_one_customer_gets_no_connection_with_the_tenant_of_another()
+    {
+        await using var cluster = await PatientCluster.StartAsync();
+        await using var app = await StartAsync(cluster, Timeout.InfiniteTimeSpan);
+        await AddCustomerAsync(app, "acme", "own");
+        await AddCustomerAsync(app, "other", "other");
+        var logins = app.Services.GetRequiredService<Dictionary<string, ClaimsPrincipal>>();
+        logins["acme"] = logins["other"];
+        using var socket = await ConnectAsync(app, "acme", HttpTransportType.WebSockets);
+        await AssertClosedWithoutResultAsync(socket);
+    }
+
+    [Fact]
+    public async Task A_connection_and_its_calls_wait_for_the_quota_of_their_tenant()
+    {
+        await using var cluster = await PatientCluster.StartAsync();
+        await using var app = await StartAsync(cluster, Timeout.InfiniteTimeSpan);
+        await AddCustomerAsync(app, "acme", "own");
+        var tenants = cluster.Nodes[0].Node.Tenants;
+        await tenants.AlterAsync("acme", settings => settings with { MaxOperationsPerSecond = 4 });
+        var tenant = tenants.Open("acme");
+        await Wait.UntilAsync(async () => await Record.ExceptionAsync(() => tenant.GetAsync("note").AsTask()) is QuotaExceededException);
+        using var socket = await ConnectAsync(app, "acme", HttpTransportType.WebSockets);
+        for (var i = 0; i < 6; i++)
+            Assert.Equal("hello", await socket.InvokeAsync(nameof(Notes.Greet)));
+    }
+
+    [Fact]
+    public async Task A_connection_whose_resolver_has_failed_gets_no_tenant_later()
+    {
+        await using var cluster = await PatientCluster.StartAsync();
+        var calls = 0;
+        await using var app = await StartAsync(cluster, Timeout.InfiniteTimeSpan, _ => calls++ == 0 ? throw new IOException("no list") : "acme");
+        await AddCustomerAsync(app, "acme", "own");
+        using var socket = await ConnectAsync(app, "acme", HttpTransportType.WebSockets);
+        await AssertClosedWithoutResultAsync(socket);
+    }
+
     private static async Task AssertClosedWithoutResultAsync(HubSocket socket)
     {
         while (await socket.ReadAsync() is var message && (int?)message["type"] != Close)
@@ -91,12 +131,12 @@ public sealed class HubLoginTests
             await scope.ServiceProvider.GetRequiredService<IUserClaimsPrincipalFactory<TestUser>>().CreateAsync(ada);
     }
 
-    private static async Task<WebApplication> StartAsync(TestCluster cluster, TimeSpan interval)
+    private static async Task<WebApplication> StartAsync(TestCluster cluster, TimeSpan interval, Func<IServiceProvider, string?>? resolve = null)
     {
         var (builder, logins) = (WebApplication.CreateEmptyBuilder(new()), new Dictionary<string, ClaimsPrincipal>());
         builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel => kestrel.Listen(IPAddress.Loopback, 0));
         builder.Services.AddRoutingCore().AddRaftKv(cluster.Nodes[0]).AddSingleton(logins)
-            .AddTenantResolver(services => services.GetRequiredService<IHttpContextAccessor>().HttpContext?.Request.Query["customer"])
+            .AddTenantResolver(resolve ?? (services => services.GetRequiredService<IHttpContextAccessor>().HttpContext?.Request.Query["customer"]))
             .AddSingleton(services =>
                 new ConnectionLogins(services.GetRequiredService<ConnectionTenants>(), services.GetService<ILoginCheck>()) { Interval = interval });
         AddIdentity(builder.Services).AddRaftKvTenantStores(Json);
@@ -123,5 +163,7 @@ public sealed class HubLoginTests
     public sealed class Notes(CurrentTenant customer) : Hub
     {
         public async Task<string?> Read() => (await customer.Tenant.GetAsync("note"))?.Text;
+
+        public string Greet() => "hello";
     }
 }
