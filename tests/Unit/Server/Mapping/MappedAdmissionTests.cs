@@ -38,7 +38,7 @@ public sealed class MappedAdmissionTests
         Assert.Equal(HttpStatusCode.OK, (await GetAsync("v1/cluster")).StatusCode);
         Assert.Equal(HttpStatusCode.OK, (await GetAsync("v1/tenants/other/watch")).StatusCode);
         Assert.Same(watches[^1], await Task.WhenAny(watches).WithPatience());
-        Assert.Single(watches, watch => watch.IsCompleted);
+        _ = Assert.Single(watches, watch => watch.IsCompleted);
 
         Task<HttpResponseMessage> GetAsync(string path) =>
             web.Client.GetAsync(new Uri($"{web.Origin}/raftkv/{path}"), HttpCompletionOption.ResponseHeadersRead);
