@@ -1,6 +1,7 @@
 using System.CommandLine;
 using RaftKv.Bench.Backup;
 using RaftKv.Bench.Clients;
+using RaftKv.Bench.Costs;
 using RaftKv.Bench.Curves;
 using RaftKv.Bench.Cuts;
 using RaftKv.Bench.Delay;
@@ -34,7 +35,7 @@ var root = new RootCommand("RaftKv's measurements")
         NeighbourCommand.Create(),
         ScaleNode.Create(), SlowCommand.Create(), WatchCommand.Create(), CutsCommand.Create(), BackupCommand.Create(), QueueCommand.Create(),
         RestartCommand.Create(), StartCommand.Create(), PipelineCommand.Create(), CustomersCommand.Create(),
-        BusyKeyCommand.Create(), ScriptsCommand.Create(), SubscriptionCommand.Create(),
+        BusyKeyCommand.Create(), ScriptsCommand.Create(), SubscriptionCommand.Create(), CostCommand.Create(),
         ClientCommand.Create(), ClientFootprint.Create(), DelayCommand.Create(), EnginesCommand.Create(), RecordsCommand.Create(),
 };
 // After Ctrl+C there must be time to stop servers and delete their data.

@@ -43,8 +43,8 @@ public sealed class TenantBatch : IDisposable
 
     // Hash of the first key, and the hashes of other keys that differ from it.
     private readonly List<ulong> _hashes = [];
-    private readonly List<LockToken> _locks = [];
     private readonly List<string> _customCommands = [];
+    private HashSet<LockToken>? _locks;
     private BatchBuilder _builder;
     private int _conditions;
     private bool _hasWrites;
@@ -141,7 +141,7 @@ public sealed class TenantBatch : IDisposable
         if (fencingToken is 0 or >= BatchCommand.LockFlag)
             throw new ArgumentOutOfRangeException(nameof(fencingToken), fencingToken, "This is no lock's fencing token.");
         AddCondition(StrictText.Encode(name, nameof(name)), fencingToken | BatchCommand.LockFlag, default);
-        _locks.Add(new LockToken(name, fencingToken));
+        (_locks ??= []).Add(new LockToken(name, fencingToken));
         return this;
     }
 
@@ -299,7 +299,7 @@ public sealed class TenantBatch : IDisposable
         (_conditions, _copiedRangeBytes) = (0, 0);
         (_hasWrites, HasCollections, HasDates) = (false, false, false);
         _hashes.Clear();
-        _locks.Clear();
+        _locks?.Clear();
         _customCommands.Clear();
     }
 
@@ -430,7 +430,7 @@ public sealed class TenantBatch : IDisposable
 
     private void CheckLease(in WriteOptions options)
     {
-        if (options.Lease != default && !_locks.Contains(options.Lease))
+        if (options.Lease != default && _locks?.Contains(options.Lease) is not true)
             throw new ArgumentException($"The batch does not require lease {options.Lease.Lock}: call RequireLock with it first.", nameof(options));
     }
 

@@ -17,6 +17,9 @@ internal sealed record EntityTags(bool IsAny, IReadOnlyList<ulong> Revisions)
 {
     private static readonly string[] Codings = ["gzip", "br", "zstd", "deflate"];
 
+    // Each tag of If-Match is looked up in If-None-Match.
+    private readonly ulong[] _sorted = [.. Revisions.Order()];
+
     /// <summary>Returns null for a header that is missing, empty or malformed. The quotes around a single revision can be omitted.</summary>
     public static EntityTags? Parse(StringValues header)
     {
@@ -35,7 +38,7 @@ internal sealed record EntityTags(bool IsAny, IReadOnlyList<ulong> Revisions)
     }
 
     /// <summary>True if a key with this revision matches. An absent key, with revision 0, never does.</summary>
-    public bool Matches(ulong revision) => revision > 0 && (IsAny || Revisions.Contains(revision));
+    public bool Matches(ulong revision) => revision > 0 && (IsAny || Array.BinarySearch(_sorted, revision) >= 0);
 
     private static ulong RevisionOf(EntityTagHeaderValue tag) => tag.Tag.ToString().Trim('"').Split('-') switch
     {

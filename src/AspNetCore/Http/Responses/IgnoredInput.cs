@@ -48,7 +48,7 @@ internal static class IgnoredInput
         var isChange = !HttpMethods.IsGet(context.Request.Method) && !HttpMethods.IsHead(context.Request.Method);
         // Short names are too near to those that clients add for themselves: id and uid, rate and date.
         var missing = allowed.FindAll(known => known.Length > 4 && known != RouteParameter.DryRun.Name && !context.Request.Query.ContainsKey(known));
-        var parts = context.Request.QueryString.Value!.Split('?', '&');
+        var parts = context.Request.QueryString.Value!.Split('?', '&').ToHashSet(StringComparer.Ordinal);
         foreach (var (name, values) in context.Request.Query)
         {
             // Clients write "name=" for null. A name alone is meant as a switch.
