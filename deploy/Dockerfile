@@ -16,4 +16,6 @@ VOLUME /data
 EXPOSE 6379 7001 8080
 ENTRYPOINT ["/app/raftkv"]
 # A single node. Other arguments of "docker run" replace these.
+# It requires no access tokens, so that a first client works without a further step. Every client that reaches a port has access, and the
+# node warns of that. Publish the ports on 127.0.0.1 only, or repeat these arguments with --require-token.
 CMD ["serve", "--id", "n1", "--data", "/data", "--cluster", "n1=127.0.0.1:7001", "--resp", "0.0.0.0:6379", "--http", "0.0.0.0:8080"]

@@ -1,5 +1,7 @@
 # Three nodes on one machine, for tests:
 #   docker compose -f deploy/compose.yaml up --build
+# The nodes require no access tokens, so that a test needs none, and they warn of that. Other machines cannot reach the published ports.
+# Before you publish them on another address, add --require-token to each node's command.
 x-node: &node
   build:
     context: ..
@@ -24,7 +26,7 @@ services:
       - umask 077; test -s /secret/cluster || head -c 32 /dev/urandom | base64 > /secret/cluster; chown 1654 /secret/cluster
     network_mode: none
     volumes: ["secret:/secret"]
-  # Clients use n1. Ports are open on this machine only, because nodes without tokens serve everybody.
+  # Clients use n1.
   n1:
     <<: *node
     command: serve --id n1 --data /data --cluster n1=n1:7001,n2=n2:7001,n3=n3:7001 --cluster-secret /secret/cluster --resp 0.0.0.0:6379 --http 0.0.0.0:8080

@@ -110,6 +110,10 @@ spec:
             - --cluster-secret=/etc/raftkv/cluster
             - --resp=*:6379
             - --http=*:8080
+            # Without this flag, every pod of the Kubernetes cluster can read all keys and manage the nodes, and the nodes warn of that.
+            # It is off, because applying this file also upgrades a running cluster, whose clients may have no access tokens yet.
+            # For a new cluster, turn it on now. docs/guide/install.md has the steps.
+            # - --require-token
             # After SIGTERM the node reports that it is not ready, gives its leaderships away and serves on for this time.
             # It does the same before it is removed.
             - --drain=10s

@@ -40,6 +40,8 @@ public static class RaftKvEndpointRouteBuilderExtensions
         group.Map("/", serve);
         // A script would follow a redirect, and take the login page for the answer.
         group.Map($"/{{**{InnerPath.Parameter}}}", serve).DisableCookieRedirect();
-        return new RaftKvEndpointConventionBuilder(group);
+        var routes = new RaftKvEndpointConventionBuilder(group);
+        routes.Finally(endpoint => AnonymousRoutes.Report(endpoint, node, endpoints.ServiceProvider));
+        return routes;
     }
 }

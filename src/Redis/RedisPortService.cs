@@ -139,8 +139,7 @@ internal sealed partial class RedisPortService(
         foreach (var address in new[] { EndPoint, TlsEndPoint }.OfType<IPEndPoint>())
         {
             LogOpen(logger, address, server.MaxClients);
-            if (!settings.RequireToken && !IPAddress.IsLoopback(address.Address))
-                LogOpenToAll(logger, address);
+            Node.Parts.OpenPorts.Add(OpenPort.Find(isHttp: false, OpenPort.AddressOf(address), settings.RequireToken, "set RequireToken"), logger);
         }
     }
 
@@ -188,15 +187,13 @@ internal sealed partial class RedisPortService(
         _administration?.Dispose();
         _queued?.Dispose();
         (_host, _administration, _queued) = (null, null, null);
+        foreach (var address in new[] { EndPoint, TlsEndPoint })
+            node?.Parts.OpenPorts.Remove(OpenPort.AddressOf(address));
         node?.Port.Release(CloseAsync);
     }
 
     [LoggerMessage(61, LogLevel.Information, "the Redis port accepts up to {clients} clients at {address}")]
     private static partial void LogOpen(ILogger logger, IPEndPoint address, int clients);
-
-    [LoggerMessage(62, LogLevel.Warning,
-        "every machine that reaches {address} can read and change the keys of the default tenant; set RequireToken, or use 127.0.0.1")]
-    private static partial void LogOpenToAll(ILogger logger, IPEndPoint address);
 
     [LoggerMessage(68, LogLevel.Critical, "the application stops: {reason}")]
     private static partial void LogNotOpened(ILogger logger, string reason);

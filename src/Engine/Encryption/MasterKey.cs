@@ -1,3 +1,4 @@
+using System.Buffers.Text;
 using System.Security.Cryptography;
 using System.Text;
 
@@ -91,14 +92,31 @@ public sealed class MasterKey
     /// Decrypts a data key. Null if none of the keys has encrypted it, or if <paramref name="encrypted"/> or
     /// <paramref name="associated"/> has changed.
     /// </summary>
-    public DataKey? TryDecrypt(ReadOnlySpan<byte> encrypted, ReadOnlySpan<byte> associated)
+    public DataKey? TryDecrypt(ReadOnlySpan<byte> encrypted, ReadOnlySpan<byte> associated) =>
+        encrypted.Length == EncryptedKeyBytes && TryOpen(encrypted, associated) is { } key ? new DataKey(key) : null;
+
+    /// <summary>Encrypts a short secret that must be readable without the data keys. Returns Base64.</summary>
+    public string EncryptText(string text, ReadOnlySpan<byte> associated)
     {
-        var key = new byte[DataKey.Size];
+        var plain = Encoding.UTF8.GetBytes(text);
+        var encrypted = new byte[FileCipher.SealBytes + plain.Length];
+        _keys[0].Cipher.Seal(plain, associated, encrypted.AsSpan(FileCipher.SealBytes), encrypted.AsSpan(0, FileCipher.SealBytes));
+        return Convert.ToBase64String(encrypted);
+    }
+
+    /// <summary>Decrypts a result of <see cref="EncryptText"/>. Null in the cases of <see cref="TryDecrypt"/>.</summary>
+    public string? TryDecryptText(string encrypted, ReadOnlySpan<byte> associated) =>
+        Base64.IsValid(encrypted) && TryOpen(Convert.FromBase64String(encrypted), associated) is { } plain ? Encoding.UTF8.GetString(plain) : null;
+
+    private byte[]? TryOpen(ReadOnlySpan<byte> encrypted, ReadOnlySpan<byte> associated)
+    {
+        if (encrypted.Length < FileCipher.SealBytes)
+            return null;
+        var plain = new byte[encrypted.Length - FileCipher.SealBytes];
         foreach (var (cipher, _) in _keys)
         {
-            if (encrypted.Length == EncryptedKeyBytes
-                && cipher.TryOpen(encrypted[FileCipher.SealBytes..], encrypted[..FileCipher.SealBytes], associated, key))
-                return new DataKey(key);
+            if (cipher.TryOpen(encrypted[FileCipher.SealBytes..], encrypted[..FileCipher.SealBytes], associated, plain))
+                return plain;
         }
 
         return null;

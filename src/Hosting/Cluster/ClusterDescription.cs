@@ -113,6 +113,10 @@ public sealed record ClusterDescription(IReadOnlyList<NodeDescription> Nodes, ui
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public IReadOnlyList<TenantIndex>? UndeclaredIndexes { get; init; }
 
+    /// <summary>A warning for each port of the answering node that serves the network without access tokens; null if there is none.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IReadOnlyList<string>? OpenPorts { get; init; }
+
     /// <summary>The id for operators, with that of the backups if those have begun under another one; null without an id.</summary>
     internal string? IdSummary => Id is null || (Backups?.Cluster ?? Id) == Id ? Id : $"{Id} (its backups continue those of {Backups!.Cluster})";
 

@@ -137,7 +137,7 @@ internal sealed class NodeLifecycle : IAsyncDisposable, IDisposable
     }
 
     /// <inheritdoc cref="RaftKvNode.Describe"/>
-    public ClusterDescription Describe() => _running?.Describe() ?? new(
+    public ClusterDescription Describe() => _running is { } running ? running.Describe() with { OpenPorts = Parts.OpenPorts.Describe() } : new(
         [.. Options.Members.OrderBy(m => m.Name, StringComparer.Ordinal).Select(m => new NodeDescription(m.Name, m.Address, false))],
         Parts.DefaultGroup,
         []);

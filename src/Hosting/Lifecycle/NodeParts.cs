@@ -131,6 +131,9 @@ internal sealed class NodeParts
     /// <summary>The Redis port that an application has opened.</summary>
     public PortSlot Port { get; } = new();
 
+    /// <summary>The ports that serve the network without access tokens.</summary>
+    public OpenPorts OpenPorts { get; } = new();
+
     /// <summary>Executes encoded commands. Before the start, it keeps them until the node has started.</summary>
     public IOperationExecutor Executor => _link.FindNode() is { } open && !_starting.IsDisposed ? open.Runtime : _starting;
 

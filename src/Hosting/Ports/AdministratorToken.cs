@@ -3,8 +3,8 @@ using System.Text;
 using Microsoft.Extensions.Logging;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
+using RaftKv.Engine.Io;
 using RaftKv.Hosting.Settings;
-using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting.Ports;
 
@@ -24,6 +24,9 @@ internal sealed partial class AdministratorToken
     private readonly TokenFile? _file;
     private readonly Action<string>? _logProblem;
 
+    // Null unless the file is that of a data directory.
+    private readonly (AdministratorFile File, ILogger Logger)? _own;
+
     private readonly bool _keepsPrevious;
     private string? _problem;
     private volatile TokenGrant[] _grants = [];
@@ -32,16 +35,22 @@ internal sealed partial class AdministratorToken
     /// Uses the file in a data directory, and creates it with a random token if it does not exist. While the file is invalid, no token is valid.
     /// </summary>
     /// <exception cref="IOException">The file cannot be written.</exception>
-    public AdministratorToken(string dataDirectory, ILogger logger)
+    public AdministratorToken(AdministratorFile file, ILogger logger)
     {
-        var path = Path.Combine(dataDirectory, FileName);
-        _file = new(path, warnings => LogDoubtful(logger, path, warnings)) { FindProblem = static text => text.Problem ?? FindHeading(text) };
+        var path = file.FullPath;
+        (_own, _file) = ((file, logger), file.OpenReader(warnings => LogDoubtful(logger, path, warnings)));
         _logProblem = problem => LogInvalidFile(logger, path, problem);
-        if (!File.Exists(path))
-            CreateFile(path);
+        file.Create();
         Refresh();
         if (!OperatingSystem.IsWindows() && (File.GetUnixFileMode(path) & UnixFileMode.OtherRead) != 0)
             LogReadable(logger, PrintableText.ForShell(path));
+    }
+
+    /// <summary>Uses the file in a data directory that is not encrypted.</summary>
+    /// <exception cref="IOException">The file cannot be written.</exception>
+    public AdministratorToken(string dataDirectory, ILogger logger)
+        : this(new AdministratorFile(new PhysicalFileSystem(), dataDirectory, key: null), logger)
+    {
     }
 
     /// <summary>
@@ -73,19 +82,9 @@ internal sealed partial class AdministratorToken
     }
 
     /// <summary>Where an operator finds the token, for messages.</summary>
-    public string Place =>
-        _file is null ? "the one that the application passes to AllowTokens" : $"in the file {FileName} of this node's data directory";
-
-    /// <summary>Creates a file with a random token.</summary>
-    public static void CreateFile(string path)
-    {
-        // Created with these permissions, so that other users can never read it.
-        var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write };
-        if (!OperatingSystem.IsWindows())
-            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        using var file = new StreamWriter(path, Encoding.ASCII, options);
-        file.WriteLine(TenantTokens.NewToken());
-    }
+    public string Place => _file is null ? "the one that the application passes to AllowTokens"
+        : _own is { File.IsEncrypted: true } ? "shown by 'raftkv key admin-token' on this node's machine"
+        : $"in the file {FileName} of this node's data directory";
 
     /// <summary>Returns the rights of a token; null if it was not configured at the last read. Does not wait for a disk.</summary>
     public TokenGrant? Find(ReadOnlySpan<byte> token) => FindHash(TenantRecord.HashOf(token));
@@ -117,19 +116,28 @@ internal sealed partial class AdministratorToken
         }
     }
 
-    /// <summary>Reads the file again, and logs each problem once.</summary>
+    /// <summary>Reads the file again, and logs each problem once. In an encrypted directory, it encrypts a new token.</summary>
     public void Refresh()
     {
         var problem = Load();
         if (Interlocked.Exchange(ref _problem, problem) != problem && problem is not null)
             _logProblem!(problem);
+        if (problem is not null || _own is not var (file, logger))
+            return;
+        try
+        {
+            if (file.Encrypt())
+                LogEncrypted(logger, file.FullPath);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            LogNotEncrypted(logger, file.FullPath, e.Message);
+        }
+        catch (InvalidDataException)
+        {
+            // The file has just changed. The next call reports its problem.
+        }
     }
-
-    /// <summary>Describes a sentence beside a token, which must not become a second token; null if there is none.</summary>
-    private static string? FindHeading(SecretText text) =>
-        text.Secrets.Count > 1 && text.Secrets.FirstOrDefault(line => line.WithoutComment.Any(char.IsWhiteSpace)) is { } words
-            ? $"has two tokens, and spaces in line {words.Number}; if the line is a comment, begin it with #"
-            : null;
 
     private TokenGrant? FindHash(string shown) =>
         Array.Find(_grants, known => CryptographicOperations.FixedTimeEquals(Encoding.ASCII.GetBytes(known.Hash!), Encoding.ASCII.GetBytes(shown)));
@@ -140,6 +148,15 @@ internal sealed partial class AdministratorToken
 
     [LoggerMessage(341, LogLevel.Warning, "check the administrator's token in {file}: {warnings}")]
     private static partial void LogDoubtful(ILogger logger, string file, string warnings);
+
+    [LoggerMessage(52, LogLevel.Warning,
+        "the administrator's token in {file} was in plain text, and is now encrypted; 'raftkv key admin-token' shows it. Earlier copies of the "
+        + "directory and free space of the disk can still hold it; to get a new one, delete the file and restart the node")]
+    private static partial void LogEncrypted(ILogger logger, string file);
+
+    [LoggerMessage(53, LogLevel.Warning,
+        "the administrator's token in {file} cannot be encrypted with the current master key; correct the cause, and restart the node: {reason}")]
+    private static partial void LogNotEncrypted(ILogger logger, string file, string reason);
 
     [LoggerMessage(51, LogLevel.Warning, "no administrator can use HTTP, because {file} is invalid: {problem}")]
     private static partial void LogInvalidFile(ILogger logger, string file, string problem);

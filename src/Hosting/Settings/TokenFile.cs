@@ -14,20 +14,28 @@ internal sealed class TokenFile(string path, Action<string>? warn = null)
     /// <summary>Returns the reason why the caller cannot use a text, or null. A tolerated flaw becomes a warning.</summary>
     public Func<SecretText, string?> FindProblem { get; init; } = static text => text.Problem;
 
-    /// <summary>Returns the tokens in the order of their lines.</summary>
-    /// <exception cref="InvalidDataException">The file cannot be read or used. The message shows none of its content.</exception>
-    public string[] Read()
+    /// <summary>Turns the stored text into that with the tokens, line for line. It can throw <see cref="InvalidDataException"/>.</summary>
+    public Func<string, string> Decode { get; init; } = static text => text;
+
+    /// <summary>Returns the stored text of a file.</summary>
+    /// <exception cref="InvalidDataException">The file cannot be read.</exception>
+    public static string ReadText(string file)
     {
-        SecretText text;
         try
         {
-            text = new SecretText(CertificateFiles.ReadText(path), MinLength);
+            return CertificateFiles.ReadText(file);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             throw new InvalidDataException(e.Message, e);
         }
+    }
 
+    /// <summary>Returns the tokens in the order of their lines.</summary>
+    /// <exception cref="InvalidDataException">The file cannot be read or used. The message shows none of its content.</exception>
+    public string[] Read()
+    {
+        var text = new SecretText(Decode(ReadText(path)), MinLength);
         if (FindProblem(text) is { } problem)
             throw new InvalidDataException($"it {problem}");
         var warnings = string.Join("; ", text.Problem is null ? text.Warnings : text.Warnings.Prepend($"it {text.Problem}"));

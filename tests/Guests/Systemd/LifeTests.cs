@@ -63,7 +63,7 @@ public sealed class LifeTests : IDisposable
             await machine.AddSettingAsync(Manual.Span("install.md", "\"archive\""));
             await machine.RunAsync($"{encrypt[1]}\n{Manual.Block("install.md", "install -d")}\nsystemctl daemon-reload");
         });
-        await _cluster.StartAsync();
+        await _cluster.StartAsync(isEncrypted: true);
         await _cluster.CheckAndWriteAsync(N1);
         await N2.RunAsync($"mountpoint {Data}; test -f {Data}/keys");
     }

@@ -11,6 +11,7 @@ internal sealed class Machine(Guest guest, int number)
     private const string Shell = $$"""
         cd /root/clone
         export DOTNET_EnableWriteXorExecute=0 PATH=$PATH:/opt/raftkv RAFTKV_TOKEN=$(cat {{Data}}/admin-token 2>/dev/null)
+        case $RAFTKV_TOKEN in '#'*) RAFTKV_TOKEN=$(raftkv key admin-token --data {{Data}} --key-file {{KeyFile}} || true);; esac
         dotnet() { [ "$*" = "publish src/Server -c Release -o /opt/raftkv" ] && mkdir -p /opt/raftkv && cp -a /root/published/. /opt/raftkv; }
         """;
 

@@ -39,13 +39,16 @@ internal sealed class ThreeMachines : IDisposable
     }
 
     /// <summary>Takes steps 4 and 5 of cluster.md, and connects a client.</summary>
-    public async Task StartAsync()
+    public async Task StartAsync(bool isEncrypted = false)
     {
         var start = Manual.Block("cluster.md", "enable --now").Replace("raftkv -f", "raftkv", StringComparison.Ordinal);
         await EachAsync(machine => machine.RunAsync(start));
         await EachAsync(machine => machine.AwaitReadyAsync());
+        var check = Manual.Block("cluster.md", "export RAFTKV_TOKEN");
+        if (isEncrypted)
+            check = check.Replace($"cat {Machine.Data}/admin-token", Manual.Span("cluster.md", "key admin-token"), StringComparison.Ordinal);
         // The command waits only for 5 s.
-        await All[1].RunAsync($"for try in $(seq 20); do\n{Manual.Block("cluster.md", "export RAFTKV_TOKEN")} && exit\ndone; false");
+        await All[1].RunAsync($"for try in $(seq 20); do\n{check} && exit\ndone; false");
         var said = await All[0].RunAsync($"exec 2>/dev/null\n{Manual.Block("cluster.md", "ACCESS_TOKEN=")}\necho; echo $ACCESS_TOKEN");
         Assert.StartsWith("OK\nhello\nhello\n", said, StringComparison.Ordinal);
         _token = said.Split('\n')[^1];

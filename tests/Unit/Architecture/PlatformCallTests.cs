@@ -14,7 +14,7 @@ public class PlatformCallTests
     [InlineData(@"\b(fsync|fdatasync)\b", "NativeMethods")]
     [InlineData(@"(?<!\w)(File|Directory)\.(Move|Replace|Delete|Copy)\(|\b(File|Directory)Info\b|DeleteOnClose", "PhysicalFileSystem")]
     [InlineData(@"\bFile\.(WriteAll|Append|Create|OpenWrite)|FileAccess\.(Read)?Write|FileMode\.(Create|Append|OpenOrCreate|Truncate)",
-        "AdministratorToken DiskSync InodeLock KeyCommand PhysicalFileSystem PrivateAccess")]
+        "DiskSync InodeLock KeyCommand PhysicalFileSystem PrivateAccess")]
     [InlineData(@"SslStreamCertificateContext\.Create|\b(ServerCertificate|ClientCertificates)\b|CertificateSelect", "TlsCertificate")]
     [InlineData(@"\bSuppressGCTransition", "MonotonicClock")]
     public void A_call_that_differs_between_systems_is_only_in_its_own_files(string call, string files) =>

@@ -95,7 +95,6 @@ public sealed class ConfiguredTokenTests : IDisposable
     {
         var (tokens, text) = (Open(isForClients: false), File.ReadAllText(FilePath).Trim());
         Assert.NotNull(Find(tokens, text));
-        Assert.Throws<IOException>(() => AdministratorToken.CreateFile(FilePath));
         Assert.NotNull(Find(Open(isForClients: false), text));
         if (OperatingSystem.IsWindows())
             return;

@@ -168,6 +168,8 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
     /// <summary>Lists what harms no request now, and would on a bad day.</summary>
     private static IEnumerable<ClusterProblem> FindWeaknesses(ClusterDescription cluster)
     {
+        foreach (var port in cluster.OpenPorts ?? [])
+            yield return new($"This node has an open port: {port}.");
         if (cluster.Nodes is [{ Alive: true }, { Alive: true }])
             yield return new("Start a third node. With two, one failure can stop the cluster.");
         foreach (var node in cluster.Nodes.Where(n => n is { Alive: true, ClockAheadMs: <= -WrongClockMs or >= WrongClockMs }))

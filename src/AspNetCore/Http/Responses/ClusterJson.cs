@@ -88,7 +88,7 @@ internal sealed partial class ClusterJson : JsonSerializerContext
             null => true,
             IList list => list.Contains(null),
             ClusterDescription cluster => cluster.Nodes.Contains(null!) || cluster.Groups.Contains(null!) || cluster.Zones?.Contains(null!) == true
-                || cluster.UndeclaredIndexes?.Contains(null!) == true,
+                || cluster.UndeclaredIndexes?.Contains(null!) == true || cluster.OpenPorts?.Contains(null!) == true,
             KeyList keys => keys.Keys.Contains(null!),
             QueueList queues => queues.Queues.Contains(null!),
             MessageList messages => messages.Messages.Contains(null!),

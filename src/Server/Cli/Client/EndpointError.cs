@@ -89,7 +89,8 @@ internal static class EndpointError
         new(ExitCode.Unreachable, $"{endpoint} did not answer like a RaftKv node; check that it is the HTTP address of a node", e);
 
     private static string DescribeToken(string endpoint) => ListenAddress.HasPath(endpoint)
-        ? "the token that the application passes to AllowTokens" : "the text of the file admin-token in the data directory of that node";
+        ? "the token that the application passes to AllowTokens"
+        : "the text of the file admin-token in the data directory of that node, which 'raftkv key admin-token' prints and decrypts";
 
     private static string ByProxy(string endpoint, int status) =>
         $"{endpoint} answered with status {status}, as a proxy does that gets no answer from a node; check the proxy and its nodes";

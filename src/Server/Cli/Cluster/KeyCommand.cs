@@ -2,7 +2,9 @@ using System.CommandLine;
 using System.Text;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
+using RaftKv.Hosting;
 using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Ports;
 using RaftKv.Hosting.Settings;
 using RaftKv.Server.Cli.Tables;
 
@@ -17,9 +19,10 @@ internal static class KeyCommand
           raftkv key create /etc/raftkv/key
           raftkv key status
           raftkv key rotate --endpoint 10.0.0.2:8080
+          raftkv key admin-token --data /var/lib/raftkv --key-file /etc/raftkv/key
         """)
     {
-        CreateCreate(), CreateStatus(), CreateRotate(),
+        CreateCreate(), CreateStatus(), CreateRotate(), CreateAdminToken(),
     };
 
     private static Command CreateCreate()
@@ -64,6 +67,52 @@ internal static class KeyCommand
         command.SetAction((parsed, cancellation) => NodeClient.PrintAsync<EncryptionDescription>(
             parsed, endpoint, json, HttpMethod.Post, "/v1/encryption/rotate", null, Show, cancellation));
         return command;
+    }
+
+    private static Command CreateAdminToken()
+    {
+        var data = new Option<string>("--data") { Description = "The node's data directory", HelpName = "DIRECTORY", Required = true };
+        var key = new Option<string?>("--key-file")
+        {
+            Description = $"File with the master key, for an encrypted directory [default: {MasterKeyVariable.FileName} or {MasterKeyVariable.Name}]",
+            HelpName = "FILE",
+        };
+        var command = new Command("admin-token",
+            "Prints the administrator's access token from a data directory, also from an encrypted one. No node is asked.") { data, key };
+        command.SetAction(parsed =>
+        {
+            var directory = LocalPath.Resolve(data.Name, parsed.GetValue(data)!);
+            var path = Path.Combine(directory, AdministratorToken.FileName);
+            try
+            {
+                var file = new AdministratorFile(new PhysicalFileSystem(), directory, ReadMasterKey(parsed.GetValue(key)));
+                Console.Out.WriteLine(file.OpenReader().Read()[0]);
+                return ExitCode.Ok;
+            }
+            catch (InvalidDataException e)
+            {
+                throw new CommandLineException(ExitCode.Failed, e.InnerException is FileNotFoundException
+                    ? $"{path} does not exist; a node creates it when it starts with --require-token" : $"{path} gives no token: {e.Message}", e);
+            }
+        });
+        return command;
+    }
+
+    /// <summary>Finds the master key as <c>raftkv serve</c> does; null if there is none.</summary>
+    private static MasterKey? ReadMasterKey(string? file)
+    {
+        var options = new RaftKvOptions();
+        if ((file ?? Environment.GetEnvironmentVariable(MasterKeyVariable.FileName)) is { Length: > 0 } path)
+            options.KeyFile = LocalPath.Resolve("--key-file", path);
+        MasterKeyVariable.AddTo(options);
+        try
+        {
+            return options.ReadMasterKey();
+        }
+        catch (MasterKeyException e)
+        {
+            throw CommandLineException.Usage(e.Message);
+        }
     }
 
     private static void Show(EncryptionDescription node)

@@ -115,6 +115,8 @@ internal static class StatusCommand
             console.MarkupLine($"[yellow]backups:[/] {Markup.Escape(PrintableText.Of(problem))}");
         if (cluster.Balancing is { } balancing)
             Show(balancing, console);
+        foreach (var port in cluster.OpenPorts ?? [])
+            console.MarkupLine($"[yellow]open port of the node that answered:[/] {Markup.Escape(PrintableText.Of(port))}");
         foreach (var index in cluster.UndeclaredIndexes ?? [])
             console.MarkupLine($"[yellow]declared by no running node:[/] {Markup.Escape(index.ToString())}");
         if (cluster.Nodes.Where(n => n.Replacements > 0).Select(DescribeReplacements).ToList() is [_, ..] replaced)

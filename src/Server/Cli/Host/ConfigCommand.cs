@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Net;
+using RaftKv.Hosting.Settings;
 using RaftKv.Server.Cli.Tables;
 using RaftKv.Server.Listeners;
 
@@ -41,9 +42,9 @@ internal static class ConfigCommand
         var whole = settings.Over(placeholders);
         var options = whole.ToOptions();
         var host = whole.ToHostSettings();
-        var endpoints = new ClientEndpoints(ReadAddress("resp", host.Resp), ReadAddress("http", host.Http),
+        var (resp, http, respTls, httpTls) = (ReadAddress("resp", host.Resp), ReadAddress("http", host.Http),
             ReadAddress("respTls", host.RespTls), ReadAddress("httpTls", host.HttpTls));
-        HostRun.RefuseSharedPorts(endpoints, [options]);
+        HostRun.RefuseSharedPorts(new ClientEndpoints(ToEndPoint(resp), ToEndPoint(http), ToEndPoint(respTls), ToEndPoint(httpTls)), [options]);
         var table = new TextTable("setting", "value", "from");
         foreach (var setting in Setting.All)
         {
@@ -55,10 +56,11 @@ internal static class ConfigCommand
         foreach (var name in options.Notes.UnusedVariables)
             table.Add(new Cell(name, Fit.Wrap), new("ignored: no setting", Fit.Wrap), new("variable", Fit.Wrap));
         Terminal.Create().WriteTable(table);
-        CommandWarnings.Print(options.Notes.Warnings, Console.Error);
+        CommandWarnings.Print([.. options.Notes.Warnings, .. host.FindOpenPorts(resp, http, respTls, httpTls).Select(p => $"{p}")], Console.Error);
+
+        HostPort? ReadAddress(string name, string text) => ListenAddress.Read(settings.NameOf(Setting.Find(name)!), text);
 
         // Host names are not resolved: they may be known only on the node's machine.
-        IPEndPoint? ReadAddress(string name, string text) =>
-            ListenAddress.Read(settings.NameOf(Setting.Find(name)!), text) is { Address: { } address, Port: var port } ? new(address, port) : null;
+        static IPEndPoint? ToEndPoint(HostPort? known) => known is { Address: { } address, Port: var port } ? new(address, port) : null;
     }
 }

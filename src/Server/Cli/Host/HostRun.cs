@@ -1,9 +1,7 @@
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
-using System.Text;
 using RaftKv.AspNetCore.Http;
-using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Sockets;
@@ -11,7 +9,6 @@ using RaftKv.Hosting;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Ports;
 using RaftKv.Hosting.Settings;
-using RaftKv.Hosting.Tenants;
 using RaftKv.Redis.Audit;
 using RaftKv.Redis.Listeners;
 using RaftKv.Server.Cli.Processes;
@@ -229,7 +226,10 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
     public WebApplication Build(RaftKvNode node, CertificateFiles? certificate, ILogger logger, AdministrationLog administration)
     {
         var options = node.Options;
-        var administrators = settings.RequireToken ? OpenToken(node.Running.Open.Directory, logger) : null;
+        var administrators = OpenToken(node, logger);
+        foreach (var port in settings.FindOpenPorts(OpenPort.AddressOf(endpoints.Resp), OpenPort.AddressOf(endpoints.Http),
+            OpenPort.AddressOf(endpoints.RespTls), OpenPort.AddressOf(endpoints.HttpTls)))
+            node.Parts.OpenPorts.Add(port, logger);
         var budget = Descriptors with { HttpConnections = options.HttpConnections };
         var server = new RespServerBuilder(node, logger, administration)
         {
@@ -244,22 +244,17 @@ internal sealed partial class HostRun(ClientEndpoints endpoints, IReadOnlyList<R
         return ServerHost.Build(server, view, endpoints, certificate, settings.MinimumLevel, settings.LogsJson, budget);
     }
 
-    /// <summary>Opens the administrator's token. A new one appears whole, because an empty file would lock all administrators out.</summary>
-    private static AdministratorToken OpenToken(DataDirectory directory, ILogger logger)
+    /// <summary>Opens the administrator's token; null if the ports require none.</summary>
+    private AdministratorToken? OpenToken(RaftKvNode node, ILogger logger)
     {
-        var (files, path) = (directory.Files, Path.Combine(directory.FullPath, AdministratorToken.FileName));
-        if (!files.FileExists(path))
-        {
-            // AtomicFile would let the node repair the file, and so undo an operator's change of the token.
-            var temporary = path + AtomicFile.TemporarySuffix;
-            files.DeleteFile(temporary);
-            using (var file = files.Open(temporary, OpenMode.CreateNew))
-                file.WriteDurably(0, Encoding.ASCII.GetBytes(TenantTokens.NewToken() + Environment.NewLine));
-            files.Rename(temporary, path);
-            files.SyncDirectory(directory.FullPath);
-        }
-
-        return new AdministratorToken(directory.FullPath, logger);
+        var directory = node.Running.Open.Directory;
+        var file = new AdministratorFile(directory.Files, directory.FullPath, node.Options.ReadMasterKey());
+        if (settings.RequireToken)
+            return new AdministratorToken(file, logger);
+        // The token of an earlier start is valid again at a later one, so it is encrypted too.
+        if (file.IsEncrypted && directory.Files.FileExists(file.FullPath))
+            _ = new AdministratorToken(file, logger);
+        return null;
     }
 
     private static async Task StartAsync(WebApplication app, CancellationToken cancellation)

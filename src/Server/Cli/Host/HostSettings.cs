@@ -1,6 +1,7 @@
 using RaftKv.AspNetCore.Http;
 using RaftKv.Engine;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Ports;
 using RaftKv.Hosting.Settings;
 using RaftKv.Redis.Channels;
 using RaftKv.Server.Cli.Texts;
@@ -126,6 +127,12 @@ internal sealed class HostSettings
         if (!UsesTls && TlsCert.Length + TlsKey.Length > 0)
             throw new ArgumentException($"{(TlsCert.Length > 0 ? nameof(TlsCert) : nameof(TlsKey))} needs a port with TLS: --resp-tls or --http-tls");
     }
+
+    /// <summary>Returns the ports that serve the network without access tokens, given the addresses of these settings.</summary>
+    public IEnumerable<OpenPort> FindOpenPorts(HostPort? resp, HostPort? http, HostPort? respTls, HostPort? httpTls) =>
+        new[] { (IsHttp: false, Address: resp), (IsHttp: true, Address: http), (IsHttp: false, Address: respTls), (IsHttp: true, Address: httpTls) }
+            .Select(port => OpenPort.Find(port.IsHttp, port.Address, RequireToken, "give raftkv serve the setting --require-token (requireToken)"))
+            .OfType<OpenPort>();
 
     /// <summary>
     /// Returns the rules for web pages. The hosts in the addresses of HTTP and of the members are names of this node too.
