@@ -101,7 +101,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             Limiters = node.Limiters,
             Limits = node.DefaultClient.Limits,
             Tokens = tokens,
-            TokenUses = new TokenUses(node.Tenants.Tokens, tokens, logger: admissionLog) { ElectionTimeout = node.Options.ElectionTimeout },
+            TokenUses = new TokenUses(node.Tenants.Tokens, tokens, logger: admissionLog),
             Logins = node.Logins,
             Log = portLog,
             Admission = new(".NET", node.Options.ClientConnections, ClientAdmission.DefaultSpare, admissionLog, node.Tenants.Catalogue.Clock),

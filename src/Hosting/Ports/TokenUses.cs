@@ -16,6 +16,9 @@ namespace RaftKv.Hosting.Ports;
 /// </remarks>
 internal sealed class TokenUses : PeriodicCheck
 {
+    /// <inheritdoc cref="TokenConfirmations.Missing"/>
+    public const string Unconfirmed = TokenConfirmations.Missing;
+
     private const int ConcurrentReads = 64;
 
     private readonly ConcurrentDictionary<Use, bool> _uses = new();
@@ -28,7 +31,7 @@ internal sealed class TokenUses : PeriodicCheck
 
     /// <param name="stored">The tokens of the catalogue; null if the port has none.</param>
     /// <param name="configured">The port's own tokens; null if it has none.</param>
-    /// <param name="catalogue">Returns a number that changes with this node's replica of the catalogue; null to read all tokens at each check.</param>
+    /// <param name="catalogue">Returns a number that changes with this node's replica of the catalogue; null to renew at each check.</param>
     /// <param name="logger">Gets defects.</param>
     public TokenUses(TenantTokens? stored, AdministratorToken? configured = null, Func<ulong>? catalogue = null, ILogger? logger = null)
         : base(TimeSpan.FromSeconds(1), logger ?? NullLogger.Instance)
@@ -43,8 +46,6 @@ internal sealed class TokenUses : PeriodicCheck
     /// <summary>Null if the port has no tokens of the catalogue.</summary>
     public TokenConfirmations? Confirmations => _stored?.Confirmations;
 
-    public TimeSpan ElectionTimeout { get; init; }
-
     /// <summary>Begins a use of a token that its sign-in has confirmed.</summary>
     /// <param name="grant">Rights of the token.</param>
     /// <param name="end">Ends the connection or request, from any thread.</param>
@@ -58,9 +59,6 @@ internal sealed class TokenUses : PeriodicCheck
     }
 
     public Use Begin(TokenGrant grant, Action end, bool isConfirmed) => Begin(grant, end);
-
-    public Task<Verdict> AskAsync(TokenGrant grant, CancellationToken _) =>
-        Task.FromResult(new Verdict(Confirmations?.IsConfirmed(grant) is true ? true : null));
 
     /// <summary>Ends the uses of tokens that are not valid any more, and renews the confirmations of the others.</summary>
     public Task CheckAsync(CancellationToken cancellationToken)
@@ -132,8 +130,6 @@ internal sealed class TokenUses : PeriodicCheck
         _checked = isAnswered ? version : null;
     }
 
-    internal readonly record struct Verdict(bool? IsValid);
-
     /// <summary>One connection or request.</summary>
     internal sealed class Use(TokenUses all, TokenGrant grant, Action end, Action endUnconfirmed) : IDisposable
     {
@@ -161,12 +157,6 @@ internal sealed class TokenUses : PeriodicCheck
                 Volatile.Write(ref _confirmedUntil, until);
                 return confirmations.Now < until;
             }
-        }
-
-        public void Apply(Verdict verdict)
-        {
-            if (verdict.IsValid is false)
-                End();
         }
 
         public void End() => End(end);

@@ -306,6 +306,8 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
         // Where no token is required, the first command shows that the client stays in the default tenant.
         if (Place is { HasEntered: false } && !command.IsAllowedWithoutToken && !TryTakePlace(Tenant))
             return TooManyClients;
+        if (_tokenUse is { IsConfirmed: false } && !command.IsAllowedWithoutToken)
+            return $"CLUSTERDOWN {TokenUses.Unconfirmed}";
         if (Grant is not null && DescribeMissingRole(command) is { } missing)
             return missing;
         if (IsInSubscribeMode && !command.IsAllowedWhileSubscribed)

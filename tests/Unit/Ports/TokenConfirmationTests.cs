@@ -49,7 +49,7 @@ public sealed class TokenConfirmationTests
         Assert.InRange(home.Node.Runtime.Now - cutAt, 22 * Second, 29 * Second);
         await Wait.UntilAsync(() => client.Goodbye is not null && stream.End is not null);
         Assert.InRange(home.Node.Runtime.Now - cutAt, 22 * Second, 30 * Second);
-        Assert.Equal(IdleUse.Unconfirmed, stream.End);
+        Assert.Equal((TokenConfirmations.Missing, IdleUse.Unconfirmed), (client.Goodbye, stream.End));
         Assert.Contains("group 0", await RawClient.GreetAsync(home.Node.Running.Clients, Default, token), StringComparison.Ordinal);
         home.Reconnect();
         Assert.StartsWith(PortRefusal.Denied, await RawClient.GreetAsync(home.Node.Running.Clients, Default, token), StringComparison.Ordinal);
@@ -123,6 +123,19 @@ public sealed class TokenConfirmationTests
         Assert.Equal("v", (await own.Tenant.GetAsync("k", stale))?.Text);
         cluster.Nodes.ToList().ForEach(node => node.Reconnect());
         Assert.Equal("v", (await client.Tenant.GetAsync("k", new ReadOptions { Timeout = TimeSpan.FromSeconds(10) }))?.Text);
+    }
+
+    [Fact]
+    public async Task A_sign_in_without_a_leader_gets_its_reason_before_the_client_gives_up()
+    {
+        await using var cluster = await TestCluster.StartAsync(3, o => o.RequestTimeout = Wait.Patience);
+        var node = cluster.Nodes[0].Node;
+        var token = await node.Tenants.CreateTokenAsync(Default);
+        await PassAsync(1);
+        cluster.Nodes[0].CutOff();
+        var began = node.Runtime.Now;
+        Assert.Equal(TokenConfirmations.Missing, await RawClient.GreetAsync(node.Running.Clients, Default, token));
+        Assert.InRange(node.Runtime.Now - began, 0, 9 * Second);
     }
 
     /// <summary>The process stands still between a read and its answer, or between two checks.</summary>

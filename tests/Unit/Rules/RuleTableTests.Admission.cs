@@ -56,7 +56,7 @@ public sealed partial class RuleTableTests
     }
 
     [Fact]
-    public async Task A_node_without_its_peers_gives_stale_reads_only_to_its_own_tokens_and_lets_tokens_expire()
+    public async Task A_node_without_its_peers_lets_tokens_expire_and_in_the_end_serves_only_its_own()
     {
         var node = await Cluster.StartAsync(3, o => o.RequestTimeout = TimeSpan.FromSeconds(5));
         var token = await Cluster.CreateTenantAsync(Shop);
@@ -64,18 +64,18 @@ public sealed partial class RuleTableTests
         using var own = new RaftKvClient(new() { Addresses = $"{node.ClientEndPoint}", Tenant = Shop, Token = RuleCluster.AdministratorToken });
         await RuleCluster.RepeatAsync(() => ReadStaleAsync(tenant), until: Caller.Ok);
         await RuleCluster.RepeatAsync(() => ReadStaleAsync(own), until: Caller.Ok);
-        await node.ConnectAllAsync(Shop, token);
+        var lasting = await node.ConnectAllAsync(Shop, token);
         var brief = await Cluster.Tenants.Parts.Tokens.CreateTokenAsync("brief", TokenRole.ReadOnly, Shop, TimeSpan.FromSeconds(12), default);
         var expiring = await node.ConnectAllAsync(Shop, brief);
         await Task.WhenAll(Cluster.Nodes.Skip(1).Select(other => other.StopAsync()));
 
+        await RuleCluster.RepeatAsync(() => expiring[Way.Redis].GetAsync("k"), until: Caller.Closed);
+        await RuleCluster.RepeatAsync(() => lasting[Way.Redis].GetAsync("k"), until: Caller.Closed);
         await RuleCluster.RepeatAsync(() => ReadStaleAsync(tenant), until: nameof(UnavailableException));
         Assert.Equal(Caller.Ok, await ReadStaleAsync(own, seconds: 30));
         await new Row(ServedAtPorts.Embedded, "UnavailableException", "CLUSTERDOWN", "503")
             .CheckAsync(async way => (await node.Connect(way, Shop, token).GetAsync("k")).Split(' ')[0]);
-        await RuleCluster.RepeatAsync(() => expiring[Way.Redis].GetAsync("k"), until: Caller.Closed);
-        // Of four .NET clients, the one with the expired token has left, and a new one has signed in without a leader.
-        await RuleCluster.RepeatAsync(() => Task.FromResult($"{node.Node.Running.Clients.Clients}"), until: "4");
+        await RuleCluster.RepeatAsync(() => Task.FromResult($"{node.Node.Running.Clients.Clients}"), until: "1");
 
         static async Task<string> ReadStaleAsync(RaftKvClient client, int seconds = 3)
         {

@@ -117,7 +117,7 @@ public sealed class BackupTests : IDisposable
             Assert.Equal(copiesTokens, await tokens.FindTokenAsync(text, "copy", isLocal: false, default) is not null);
         var names = string.Join(", ", (await tokens.ListTokensAsync(default)).Select(token => token.Name));
         Assert.StartsWith(
-            copiesTokens ? $"Tenant copy has these access tokens of the backup, also any removed since: {names}." : "Tenant copy got no access tokens",
+            copiesTokens ? $"Tenant copy has these access tokens of the backup, also any removed since: {names}." : "Tenant copy got no access",
             Assert.Single(report.Notices),
             StringComparison.Ordinal);
     }

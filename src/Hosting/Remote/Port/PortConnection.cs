@@ -3,12 +3,14 @@ using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Consensus.Transport;
+using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Sessions;
 using RaftKv.Hosting.Ports;
 using RaftKv.Hosting.Requests;
+using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting.Remote;
 
@@ -24,8 +26,8 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
 
     private static readonly TimeSpan TickTime = TimeSpan.FromSeconds(1) / ClientPort.TicksPerSecond;
 
-    /// <summary>Longest time for which a sign-in waits for the meta group's leader, which may just have failed.</summary>
-    private static readonly TimeSpan VerdictWait = TimeSpan.FromMilliseconds(250);
+    /// <summary>Longest time for which a sign-in waits for the meta group's leader. After 10 s, a client would blame the address.</summary>
+    private static readonly TimeSpan SignInWait = TimeSpan.FromSeconds(8);
 
     private readonly Lock _gate = new();
     private readonly TaskCompletionSource _ended = new();
@@ -178,25 +180,10 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
             return;
         }
 
-        if (await SignInAsync(hello).ConfigureAwait(false) is { } grant)
-            await AdmitAsync(hello, grant).ConfigureAwait(false);
-    }
-
-    /// <summary>Welcomes a client whose token this node knows, unless the meta group's leader reports in time that it is revoked.</summary>
-    private async Task AdmitAsync(ClientHello hello, TokenGrant grant)
-    {
-        var asking = port.TokenUses.AskAsync(grant, default);
-        if (!asking.IsCompleted && port.Runtime.IsLeaderReachable(NodeConfiguration.MetaGroup))
-            await Task.WhenAny(asking, port.Clock.DelayAsync(VerdictWait, default)).ConfigureAwait(false);
-        var verdict = asking.IsCompleted ? await asking.ConfigureAwait(false) : default;
-        if (verdict.IsValid is false)
-        {
-            Deny("its token was revoked", grant);
+        if (await SignInAsync(hello).ConfigureAwait(false) is not { } grant)
             return;
-        }
-
         var record = grant.Tenant is null ? null : await port.Tenants.Catalogue.ReadLocalRecordAsync(grant.Tenant, default).ConfigureAwait(false);
-        if (TryBeginRequests(grant, record, isConfirmed: verdict.IsValid is true) is { } refusal)
+        if (TryBeginRequests(grant, record) is { } refusal)
         {
             port.Log.OnRefused(address, refusal, grant.Name);
             Dismiss(refusal);
@@ -204,7 +191,6 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
         }
 
         port.Log.OnConnected(hello.Name, address, grant.Name);
-        _tokenUse?.Apply(await asking.ConfigureAwait(false));
     }
 
     /// <summary>Returns the rights of the client. Dismisses it and returns null if its token opens no keys.</summary>
@@ -212,7 +198,18 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
     {
         var client = IPEndPoint.TryParse(address, out var remote) ? remote.Address : null;
         var signIn = new SignIn(port.Logins, port.Tokens, client, Encoding.UTF8.GetBytes(hello.Token));
-        var grant = await signIn.CompleteAsync(port.Tenants.Tokens, hello.Tenant, trustsReplica: true, default).ConfigureAwait(false);
+        TokenGrant? grant;
+        try
+        {
+            using var limit = new TimeLimit(SignInWait, port.Clock);
+            grant = await signIn.CompleteAsync(port.Tenants.Tokens, hello.Tenant, trustsReplica: true, limit.Token).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException)
+        {
+            Dismiss(TokenConfirmations.Missing);
+            return null;
+        }
+
         if (grant is { Role: not TokenRole.Metrics, TenantId: < OwnedSession.Administrator })
             return grant;
         if (signIn.IsLimited)
@@ -222,18 +219,13 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
             return null;
         }
 
-        Deny(signIn.Expired?.DescribeEnd() ?? "its token is not valid", grant ?? signIn.Expired);
+        port.Log.OnRefused(address, signIn.Expired?.DescribeEnd() ?? "its token is not valid", (grant ?? signIn.Expired)?.Name);
+        Dismiss("The token is unknown or has expired, or the option Tenant does not name its tenant.", RefusalKind.Denied);
         return null;
     }
 
-    private void Deny(string reason, TokenGrant? grant)
-    {
-        port.Log.OnRefused(address, reason, grant?.Name);
-        Dismiss("The token is unknown or has expired, or the option Tenant does not name its tenant.", RefusalKind.Denied);
-    }
-
     /// <summary>Returns null, or the reason why there is no room for the connection.</summary>
-    private string? TryBeginRequests(TokenGrant grant, TenantRecord? record, bool isConfirmed)
+    private string? TryBeginRequests(TokenGrant grant, TenantRecord? record)
     {
         lock (_gate)
         {
@@ -260,7 +252,7 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
             Answers.ShortAnswers = port.Memory.Replies.Begin(grant.Tenant ?? "", this);
             _closesAt = long.MaxValue;
             // The client connects again: it may have a new token by then.
-            _tokenUse = port.TokenUses.Begin(grant, () => Dismiss("the token was revoked or has expired"), isConfirmed);
+            _tokenUse = port.TokenUses.Begin(grant, () => Dismiss("the token was revoked or has expired"), () => Dismiss(TokenConfirmations.Missing));
             _requests = requests;
             using var welcome = new PooledBuffer();
             welcome.WriteUInt32(ClientHello.Version);

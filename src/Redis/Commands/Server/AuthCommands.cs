@@ -74,7 +74,8 @@ internal static class AuthCommands
         {
             var expired = TokenGrant.FindExpired(claim.SignIn.Token, named, claim.Tenant, record, s.Server.WallTime);
             var name = (claim.SignIn.Grant ?? expired)?.Name;
-            s.Server.Administration.AddRefusal(s.RemoteAddress, record is null ? UnknownTenant : $"tenant {claim.Tenant}", name, expired?.DescribeEnd());
+            var target = record is null ? UnknownTenant : $"tenant {claim.Tenant}";
+            s.Server.Administration.AddRefusal(s.RemoteAddress, target, name, expired?.DescribeEnd());
             s.Writer.Error(claim.SignIn.IsLimited ? Replies.TooManyLogins : expired is null ? Refused : $"WRONGPASS {expired.DescribeEnd()}");
             return true;
         }

@@ -36,6 +36,18 @@ public sealed class TokenTests : IDisposable
         Assert.Equal((1, 0), (ended, uses.Count));
     }
 
+    /// <summary>After a pause of the process, a command can overtake the check that ends its connection.</summary>
+    [Fact]
+    public async Task A_command_needs_a_confirmed_token()
+    {
+        var (client, token) = (_fixture.Connect(), await _fixture.CreateTenantAsync("orders"));
+        Assert.Equal("+OK\r\n", client.Do("AUTH", "orders", token));
+        _fixture.Executor.SkippedTime += 28_000_000_000;
+        Assert.Equal($"-CLUSTERDOWN {TokenConfirmations.Missing}\r\n", client.Do("SET", "k", "v"));
+        Assert.Equal("+OK\r\n", client.Do("AUTH", "orders", token));
+        Assert.Equal("$-1\r\n", client.Do("GET", "k"));
+    }
+
     [Fact]
     public async Task A_token_is_replaced_without_a_moment_in_which_none_is_valid()
     {
