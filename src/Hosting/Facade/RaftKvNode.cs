@@ -43,7 +43,6 @@ public sealed class RaftKvNode : IAsyncDisposable, IDisposable
         Parts = lifecycle.Parts;
         DefaultTenant = new Tenant(Parts.DefaultClient);
         Tenants = new TenantDirectory(Parts.Tenants);
-        Parts.Members.Connect(Parts.Tenants.Tokens, Parts.Options, Parts.Clock);
     }
 
     /// <summary>

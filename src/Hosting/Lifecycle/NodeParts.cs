@@ -69,6 +69,7 @@ internal sealed class NodeParts
         Tenants = new TenantParts(Catalogue, clients, _link.FindRing, Audit);
         Tenants.Partitions.ShouldSpread = !Options.ManualPlacement;
         Members = new MemberDirectory(Catalogue, _link, Options, Audit, context);
+        Members.Connect(Tenants.Tokens, Options, Catalogue.Clock);
         Groups = new GroupCatalogue(Catalogue, _link, Members, Tenants, Options.ReplicationFactor, Audit);
         Transactions = new TransactionDirectory(_starting, Groups, Catalogue, Options.RequestTimeout);
         Backups = new NodeBackups(_link, () => Executor, Tenants, Audit, Options, files, stopping);

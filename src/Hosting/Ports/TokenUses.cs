@@ -58,8 +58,6 @@ internal sealed class TokenUses : PeriodicCheck
         return use;
     }
 
-    public Use Begin(TokenGrant grant, Action end, bool isConfirmed) => Begin(grant, end);
-
     /// <summary>Ends the uses of tokens that are not valid any more, and renews the confirmations of the others.</summary>
     public Task CheckAsync(CancellationToken cancellationToken)
     {

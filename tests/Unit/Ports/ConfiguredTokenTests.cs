@@ -30,7 +30,7 @@ public sealed class ConfiguredTokenTests : IDisposable
         Assert.False(tokens.IsValid(new TokenGrant(first, TokenRole.Administrator)));
         using var uses = new TokenUses(null, tokens);
         foreach (var token in new[] { A, B, A, B })
-            Assert.True(uses.Begin(Find(tokens, token)!, () => ended.Add(token), isConfirmed: false).IsConfirmed);
+            Assert.True(uses.Begin(Find(tokens, token)!, () => ended.Add(token)).IsConfirmed);
 
         foreach (var (content, expected) in new[] { ($"{B}\n{A}", ""), ($"{C}\n{B}", A + A), ($"{C}\n# {B}", B + B) })
         {

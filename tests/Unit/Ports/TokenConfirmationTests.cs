@@ -38,7 +38,9 @@ public sealed class TokenConfirmationTests
         var token = await other.Tenants.CreateTokenAsync(Default);
         using var client = await RawClient.ConnectAsync(home.Node, Default, token);
         using var stream = await IdleUse.OpenAsync(home.Node, token);
-        await PassAsync(7);
+        // This confirmation ends between two checks, so a request notices its end first.
+        await PassAsync(7.5);
+        await SignInAsync(home.Node, token, Default, trustsReplica: false);
         home.CutOff();
         var cutAt = home.Node.Runtime.Now;
         await Wait.UntilAsync(() => other.Runtime.Meta.IsLeaderReachable);
@@ -46,9 +48,11 @@ public sealed class TokenConfirmationTests
 
         for (var i = 0; i < 600 && client.Goodbye is null && (await client.ReadAsync(Get)).Status == OperationStatus.Completed; i++)
             await PassAsync(0.1);
-        Assert.InRange(home.Node.Runtime.Now - cutAt, 22 * Second, 29 * Second);
+        Assert.InRange(home.Node.Runtime.Now - cutAt, 27 * Second, 29 * Second);
+        Assert.Null(client.Goodbye);
+        Assert.Equal(OperationStatus.Deferred, (await client.ReadAsync(Get)).Status);
         await Wait.UntilAsync(() => client.Goodbye is not null && stream.End is not null);
-        Assert.InRange(home.Node.Runtime.Now - cutAt, 22 * Second, 30 * Second);
+        Assert.InRange(home.Node.Runtime.Now - cutAt, 27 * Second, 30 * Second);
         Assert.Equal((TokenConfirmations.Missing, IdleUse.Unconfirmed), (client.Goodbye, stream.End));
         Assert.Contains("group 0", await RawClient.GreetAsync(home.Node.Running.Clients, Default, token), StringComparison.Ordinal);
         home.Reconnect();
