@@ -2,10 +2,9 @@ using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.Caching.Memory;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Engine;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Node;
 
 namespace RaftKv.Caching;
 
@@ -18,7 +17,7 @@ internal sealed class CacheWatchService(IServiceProvider services) : IHostedServ
 
     public CacheWatch StartWatch(Tenant tenant, string keyPrefix)
     {
-        var logger = services.GetService<ILogger<CacheWatch>>() ?? NullLogger<CacheWatch>.Instance;
+        var logger = ForgivingLoggerFactory.CreateLogger<CacheWatch>(services);
         var watch = new CacheWatch(
             tenant,
             keyPrefix,

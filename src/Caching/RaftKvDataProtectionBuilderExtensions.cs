@@ -4,10 +4,9 @@ using Microsoft.AspNetCore.DataProtection.KeyManagement;
 using Microsoft.AspNetCore.DataProtection.KeyManagement.Internal;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
-using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Node;
 
 namespace RaftKv.Caching;
 
@@ -45,7 +44,7 @@ public static class RaftKvDataProtectionBuilderExtensions
                 services.GetRequiredService<IKeyManager>(),
                 keys.Store,
                 services.GetRequiredService<Tenant>(),
-                services.GetService<ILogger<WatchedKeyRing>>() ?? NullLogger<WatchedKeyRing>.Instance,
+                ForgivingLoggerFactory.CreateLogger<WatchedKeyRing>(services),
                 services.GetService<Hosting.Tenants.TenantDirectory>()?.Parts.Clients.Stopping ?? default);
 
         IKeyRingProvider Create() => (IKeyRingProvider)ActivatorUtilities.CreateInstance(services, original);

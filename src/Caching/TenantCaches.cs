@@ -4,9 +4,9 @@ using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.Caching.Memory;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Engine;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Caching;
@@ -35,7 +35,7 @@ internal sealed class TenantCaches(IServiceProvider services, IServiceCollection
     private readonly Lock _gate = new();
     private readonly Dictionary<(string? Name, uint Id), LocalCache> _caches = [];
     private readonly TimeProvider _clock = services.GetService<TimeProvider>() ?? Ambient.Time;
-    private readonly ILogger _logger = services.GetService<ILogger<CacheWatch>>() ?? NullLogger<CacheWatch>.Instance;
+    private readonly ILogger _logger = ForgivingLoggerFactory.CreateLogger<CacheWatch>(services);
     private readonly ServiceDescriptor? _hybrid = registrations.LastOrDefault(s => s.ServiceType == typeof(HybridCache) && !s.IsKeyedService);
     private long _lastUse;
     private bool _isDisposed;

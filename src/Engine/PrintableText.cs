@@ -28,6 +28,9 @@ public static class PrintableText
         return shown.ToString();
     }
 
+    /// <summary>Like <see cref="Of"/>, but line ends become spaces.</summary>
+    public static string OfLine(string text) => Of(text.ReplaceLineEndings(" "));
+
     /// <summary>Returns the printable beginning of a key, for a message.</summary>
     public static string OfKey(ReadOnlySpan<byte> key)
     {

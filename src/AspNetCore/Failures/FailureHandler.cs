@@ -1,8 +1,8 @@
-using System.Text.Json;
 using Microsoft.AspNetCore.Diagnostics;
 using Microsoft.AspNetCore.Mvc;
 using RaftKv.AspNetCore.Http;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Node;
 
 namespace RaftKv.AspNetCore.Failures;
 
@@ -11,23 +11,25 @@ namespace RaftKv.AspNetCore.Failures;
 /// Invariant: an unknown outcome has status 504 and no <c>Retry-After</c> (<c>ProblemDetailsTests</c>).
 /// Invariant: no text of an exception reaches a response (<c>ProblemDetailsTests</c>).
 /// </remarks>
-internal sealed partial class FailureHandler(ILogger<FailureHandler> logger) : IExceptionHandler
+internal sealed partial class FailureHandler(IServiceProvider application) : IExceptionHandler
 {
+    private readonly ILogger _logger = ForgivingLoggerFactory.CreateLogger<FailureHandler>(application);
+
     public async ValueTask<bool> TryHandleAsync(HttpContext httpContext, Exception exception, CancellationToken cancellationToken)
     {
         if (ProblemOf(exception, httpContext.RequestServices) is not { } problem)
             return false;
-        // The middleware does not log an exception that is handled.
+        // The middleware does not log an exception that is handled. The message of a duplicate quotes the value.
         if (problem.Status >= StatusCodes.Status500InternalServerError)
             LogFailed(problem.Status, exception.Message);
         else
-            LogRefused(problem.Status, exception);
+            LogRefused(problem.Status, exception is DuplicateValueException ? null : exception);
 
         var details = new ProblemDetails
         {
             Status = problem.Status,
             Detail = DetailOf(problem.Code),
-            Extensions = { ["code"] = NameOf(problem.Code), ["outcome"] = NameOf(problem.Outcome) },
+            Extensions = { ["code"] = Problem.NameOf(problem.Code), ["outcome"] = Problem.NameOf(problem.Outcome) },
         };
         if (problem.Request is not null)
             details.Extensions["request"] = problem.Request;
@@ -77,11 +79,9 @@ internal sealed partial class FailureHandler(ILogger<FailureHandler> logger) : I
         _ => "The present state does not allow the request.",
     };
 
-    private static string NameOf(Enum value) => JsonNamingPolicy.KebabCaseLower.ConvertName(value.ToString());
-
     [LoggerMessage(90, LogLevel.Warning, "the application has answered a request with status {status}: {reason}")]
     private partial void LogFailed(int status, string reason);
 
     [LoggerMessage(91, LogLevel.Debug, "the application has refused a request with status {status}")]
-    private partial void LogRefused(int status, Exception exception);
+    private partial void LogRefused(int status, Exception? exception);
 }

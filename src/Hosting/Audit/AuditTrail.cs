@@ -170,7 +170,10 @@ internal sealed class AuditTrail(Catalogue catalogue, string node, CancellationT
         var now = WallTime.Of(catalogue.Executor);
         var number = Interlocked.Increment(ref _count);
         var key = string.Create(CultureInfo.InvariantCulture, $"{prefix}{now:x12}-{_suffix}-{number:x8}");
-        var record = new AuditRecord(now, who, address, node, action, Shorten(detail)) { Outcome = outcome is null ? null : Shorten(outcome) };
+        var record = new AuditRecord(now, Shorten(who), address, node, action, Shorten(detail))
+        {
+            Outcome = outcome is null ? null : Shorten(outcome),
+        };
         if (number % TrimInterval == 1 && Interlocked.Increment(ref _trimRequests) == 1)
             _ = Task.Run(TrimWhileRequestedAsync);
         return new AuditAction(this, Encoding.UTF8.GetBytes(key), record);
@@ -188,7 +191,7 @@ internal sealed class AuditTrail(Catalogue catalogue, string node, CancellationT
         Interlocked.Decrement(ref _waiting);
     }
 
-    internal static string Shorten(string text) => text.Length > MaxLength ? $"{text[..MaxLength]}..." : text;
+    internal static string Shorten(string text) => PrintableText.OfLine(text.Length > MaxLength ? $"{text[..MaxLength]}..." : text);
 
     private static async Task<bool> TryAsync(Func<Task> work)
     {

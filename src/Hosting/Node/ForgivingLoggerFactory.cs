@@ -6,10 +6,18 @@ namespace RaftKv.Hosting.Node;
 /// <summary>
 /// Wraps the application's loggers and drops messages whose logger throws. The node logs on its own threads and timers,
 /// where an exception would end the process, and during its start, where an exception would leave files open.
+/// It also makes each message printable, because clients choose the names in it, and an application's logger may write text as it is.
 /// </summary>
-/// <remarks>Invariant: a logger that throws loses its message and nothing else: <c>StartMisuseTests</c>.</remarks>
+/// <remarks>
+/// Invariant: a logger that throws loses its message and nothing else: <c>StartMisuseTests</c>.
+/// Invariant: no message of the library has a line end or a control character: <c>PrintableLogTests</c>.
+/// </remarks>
 internal sealed class ForgivingLoggerFactory(ILoggerFactory inner) : ILoggerFactory
 {
+    /// <summary>Returns a wrapped logger of an application that may have no logging.</summary>
+    public static ILogger CreateLogger<T>(IServiceProvider services) =>
+        services.GetService(typeof(ILogger<T>)) is ILogger logger ? new ForgivingLogger(logger) : NullLogger.Instance;
+
     public ILogger CreateLogger(string categoryName)
     {
         try
@@ -29,7 +37,9 @@ internal sealed class ForgivingLoggerFactory(ILoggerFactory inner) : ILoggerFact
     {
     }
 
-    internal sealed class ForgivingLogger(ILogger inner) : ILogger
+    /// <param name="inner">The wrapped logger.</param>
+    /// <param name="cleans">False if <paramref name="inner"/> passes its messages to another logger of this class.</param>
+    internal sealed class ForgivingLogger(ILogger inner, bool cleans = true) : ILogger
     {
         public IDisposable? BeginScope<TState>(TState state)
             where TState : notnull
@@ -60,7 +70,10 @@ internal sealed class ForgivingLoggerFactory(ILoggerFactory inner) : ILoggerFact
         {
             try
             {
-                inner.Log(logLevel, eventId, state, exception, formatter);
+                if (cleans && PrintableMessage.TryClean(state, formatter(state, exception)) is { } message)
+                    inner.Log(logLevel, eventId, message, exception, static (cleaned, _) => cleaned.ToString());
+                else
+                    inner.Log(logLevel, eventId, state, exception, formatter);
             }
             catch (Exception)
             {

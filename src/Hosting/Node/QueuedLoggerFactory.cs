@@ -25,7 +25,7 @@ internal sealed partial class QueuedLoggerFactory : ILoggerFactory
 
     /// <summary>Returns a logger that never throws. Queueing allocates, and a node also logs that the heap is full.</summary>
     public ILogger CreateLogger(string categoryName) =>
-        new ForgivingLoggerFactory.ForgivingLogger(new QueuedLogger(_inner.CreateLogger(categoryName), _queue));
+        new ForgivingLoggerFactory.ForgivingLogger(new QueuedLogger(_inner.CreateLogger(categoryName), _queue), cleans: false);
 
     public void AddProvider(ILoggerProvider provider) => _inner.AddProvider(provider);
 

@@ -12,7 +12,7 @@ namespace RaftKv.Hosting;
 /// state is no longer replicated. The application does not wait while a new node searches its cluster, so that it answers liveness probes.
 /// </summary>
 internal sealed partial class RaftKvHostedService(
-    RaftKvNode node, GracefulStop stop, ILoggerFactory loggers, IHostApplicationLifetime lifetime, ILogger<RaftKvHostedService> logger)
+    RaftKvNode node, GracefulStop stop, ILoggerFactory loggers, IHostApplicationLifetime lifetime)
     : IHostedLifecycleService
 {
     private bool _knowsLifecycle;
@@ -58,7 +58,7 @@ internal sealed partial class RaftKvHostedService(
         FailureExit.Set();
         try
         {
-            LogNodeFailed(reason);
+            LogNodeFailed(new ForgivingLoggerFactory(loggers).CreateLogger<RaftKvHostedService>(), reason);
         }
         catch (Exception e) when (FullHeap.IsCauseOf(e))
         {
@@ -73,5 +73,5 @@ internal sealed partial class RaftKvHostedService(
     }
 
     [LoggerMessage(80, LogLevel.Critical, "the application stops because its RaftKv node has failed: {reason}")]
-    private partial void LogNodeFailed(string reason);
+    private static partial void LogNodeFailed(ILogger logger, string reason);
 }

@@ -20,7 +20,7 @@ internal sealed class LineFormatter() : ConsoleFormatter(FormatterName)
         var message = logEntry.Formatter(logEntry.State, logEntry.Exception);
         var exception = logEntry.Exception is null ? "" : $" {logEntry.Exception}";
         var time = DateTime.UtcNow.ToString("yyyy-MM-ddTHH:mm:ss.fffZ", CultureInfo.InvariantCulture);
-        var text = PrintableText.Of($"{message}{exception}".ReplaceLineEndings(" "));
+        var text = PrintableText.OfLine($"{message}{exception}");
         // Without an id of its own, an event has a hash that the compiler generates. It would tell an operator nothing.
         var id = logEntry.EventId.Id is > 0 and <= MaxEventId and var number ? $"[{number}]" : "";
         textWriter.WriteLine($"{time} {NameOf(logEntry.LogLevel)}: {logEntry.Category}{id} {text}");

@@ -68,7 +68,8 @@ public sealed class ProblemDetailsTests
             Assert.Equal("application/problem+json", answer.Headers.ContentType);
             Assert.DoesNotContain(Secret, answer.Body, StringComparison.Ordinal);
             var level = answer.Status switch { < 500 => "Debug", 500 => "Error", _ => "Warning" };
-            Assert.Contains(service.Log, line => line.StartsWith(level, StringComparison.Ordinal) && line.Contains(failure.Message));
+            Assert.Equal(failure is not DuplicateValueException,
+                service.Log.Any(line => line.StartsWith(level, StringComparison.Ordinal) && line.Contains(failure.Message)));
         }
     }
 

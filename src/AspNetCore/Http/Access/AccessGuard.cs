@@ -112,7 +112,7 @@ internal sealed class AccessGuard(
 
         var hasToken = TokenHeader.TokenOf(context.Request) is not null;
         if (hasToken)
-            log.AddRefusal(ActionLog.AddressOf(context), request, grant?.Name);
+            log.AddRefusal(ActionLog.AddressOf(context), ActionLog.RouteOf(context), grant?.Name);
         context.Response.Headers.WWWAuthenticate = hasToken ? InvalidToken : "Bearer realm=\"RaftKv\"";
         if (tenant is not null)
         {

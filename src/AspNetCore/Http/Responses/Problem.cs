@@ -64,11 +64,14 @@ internal sealed record Problem(ProblemCode Code, string Detail)
         }
         : problem;
 
+    /// <summary>Returns a code or an outcome as responses and logs spell it.</summary>
+    public static string NameOf(Enum value) => JsonNamingPolicy.KebabCaseLower.ConvertName(value.ToString());
+
     /// <summary>Writes the response. Names from the request cannot break the line of text.</summary>
     public Task WriteAsync(HttpContext context)
     {
-        var problem = this with { Detail = PrintableText.Of(Detail.ReplaceLineEndings(" ")) };
-        RequestNotes.SetProblem(context, problem.Detail);
+        var problem = this with { Detail = PrintableText.OfLine(Detail) };
+        RequestNotes.SetProblem(context, Code);
         if (IsRequested(context.Request))
         {
             context.Response.Headers.Append(HeaderNames.Vary, HeaderNames.Accept);

@@ -10,8 +10,8 @@ internal static class RequestNotes
     /// <summary>Stores the body of a request for the log. Requests of administrators contain no tokens.</summary>
     public static void SetBody(HttpContext context, byte[] body) => context.Items[BodyKey] = body;
 
-    /// <summary>Stores the reason of a refusal for the log.</summary>
-    public static void SetProblem(HttpContext context, string problem) => context.Items[ProblemKey] = problem;
+    /// <summary>Stores the code of a refusal for the log. Its sentence can quote a value.</summary>
+    public static void SetProblem(HttpContext context, ProblemCode problem) => context.Items[ProblemKey] = problem;
 
     /// <summary>Sets the handler that gets the error of a write with an unknown outcome, before the response begins.</summary>
     public static void SetUnknownWriteHandler(HttpContext context, Action<OutcomeUnknownException> handler) =>
@@ -35,5 +35,6 @@ internal static class RequestNotes
 
     public static byte[]? FindBody(HttpContext context) => context.Items.TryGetValue(BodyKey, out var body) ? (byte[]?)body : null;
 
-    public static string? FindProblem(HttpContext context) => context.Items.TryGetValue(ProblemKey, out var problem) ? (string?)problem : null;
+    public static ProblemCode? FindProblem(HttpContext context) =>
+        context.Items.TryGetValue(ProblemKey, out var problem) ? (ProblemCode?)problem : null;
 }

@@ -78,8 +78,7 @@ public class AdministrationLogTests
         await node.StopAsync();
         Assert.Equal(3, lines.Lines.Count);
         Assert.Matches("^Information: client at 127.0.0.1:[0-9]+: PUT /v1/tenants/users: 201$", lines.Lines.ElementAt(0));
-        Assert.EndsWith("PUT /v1/tenants/users: 409 There is a tenant users already; nothing was changed.", lines.Lines.ElementAt(1),
-            StringComparison.Ordinal);
+        Assert.EndsWith("PUT /v1/tenants/users: 409 already-exists", lines.Lines.ElementAt(1), StringComparison.Ordinal);
         Assert.EndsWith("POST /v1/tenants/users/tokens: 201", lines.Lines.ElementAt(2), StringComparison.Ordinal);
         Assert.DoesNotContain(lines.Lines, line => line.Contains(token, StringComparison.Ordinal));
     }
