@@ -5,6 +5,7 @@ using Microsoft.AspNetCore.Authorization;
 using Microsoft.AspNetCore.Identity;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
+using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Indexes;
 
@@ -98,7 +99,7 @@ public static class RaftKvIdentityBuilderExtensions
 
         var (email, failures, tenants) = (new EmailOption(), new UnstoredFailures(), default(Func<string, bool>));
         builder.Services
-            .AddRaftKvRecords("identity/user/", users, set =>
+            .AddRaftKvRecords(LibraryKeys.Users, users, set =>
             {
                 UserStore<TUser, TRole>.Declare(set, () => email.IsUnique);
                 configure(set);

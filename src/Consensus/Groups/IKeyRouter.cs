@@ -52,6 +52,9 @@ public interface IKeyRouter
     /// </summary>
     bool TrySubmit(Operation operation) => false;
 
+    /// <summary>Like <see cref="TrySubmit"/>, for a transaction that has other routers too.</summary>
+    bool TrySubmitWithOthers(Operation operation) => false;
+
     /// <summary>
     /// Takes over an operation whose group does not hold its partition. Finds the partition and submits the operation
     /// again, or ends it with the reason. False if the partition cannot be anywhere else: the caller then gets the

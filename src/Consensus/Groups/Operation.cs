@@ -108,6 +108,9 @@ public abstract class Operation
         set => (field, _dateShift) = (value, 0);
     }
 
+    /// <summary>True if the caller has a read-only token. It then gets the result as <see cref="ReaderView"/> allows.</summary>
+    public bool IsForReader { get; set; }
+
     /// <summary>The shift of dates with which the caller has predicted the result. See <see cref="GroupTime.ShiftNear"/>.</summary>
     public long PreferredDateShift { get; set; }
 
@@ -530,7 +533,32 @@ public abstract class Operation
     /// <summary>
     /// First step of <see cref="IOperationExecutor.Submit"/>. True if the operation's router has taken it over, and submits it in its turn.
     /// </summary>
-    internal bool TryPassToRouter() => !_isDispatched && _routersOfParts is null && _router?.TrySubmit(this) is true;
+    internal bool TryPassToRouter() => !_isDispatched && (_routersOfParts is null ? _router?.TrySubmit(this) is true : TryPassToRouterOfPart());
+
+    /// <summary>Applies <see cref="ReaderView"/> to the outcome, if the operation <see cref="IsForReader"/>.</summary>
+    internal void HideSecrets()
+    {
+        if (!IsForReader || Command.Length == 0)
+            return;
+        // The reason of a conflict names the key.
+        if (Refusal is { } refusal && LibraryKeys.MayContainSecretName(System.Text.Encoding.UTF8.GetBytes(refusal.Reason)))
+            Refusal = refusal with { Reason = "another transaction holds a key of the request" };
+        if (Status != OperationStatus.Completed)
+            return;
+        try
+        {
+            if (ReaderView.TryFilter(Command.Span, Result))
+                return;
+            Refusal = Groups.Refusal.Secret;
+        }
+        catch (Exception e) when (e is InvalidDataException or OutOfMemoryException)
+        {
+            Refusal = new(RefusalKind.Fault, $"the result could not be checked: {e.Message}");
+        }
+
+        Status = OperationStatus.Unavailable;
+        Result.Clear();
+    }
 
     /// <summary>For a router: submits the operation to the group of its partition.</summary>
     internal void Dispatch(IOperationExecutor executor, PartitionRoute route, ushort tenure, Flight? flight)
@@ -553,8 +581,11 @@ public abstract class Operation
         ReturnToCaller();
     }
 
+    private bool TryPassToRouterOfPart() => _routersOfParts!.Any(router => router.TrySubmitWithOthers(this));
+
     private void ReturnToCaller()
     {
+        HideSecrets();
         TenantId = 0;
         if (_reserved.Memory is { } memory)
         {

@@ -1,3 +1,5 @@
+using RaftKv.Engine.State.Machine;
+
 namespace RaftKv.Consensus.Groups;
 
 /// <summary>Why a request has ended without a result. Code decides by the kind, and never by the text (<c>MessageTextTests</c>).</summary>
@@ -5,6 +7,9 @@ namespace RaftKv.Consensus.Groups;
 /// <param name="Reason">The reason for people.</param>
 public sealed record Refusal(RefusalKind Kind, string Reason)
 {
+    /// <summary>See <see cref="ReaderView"/>.</summary>
+    public static Refusal Secret { get; } = new(RefusalKind.Denied, ReaderView.Refusal);
+
     public override string ToString() => Reason;
 
     internal static Refusal GivenUp(uint group) =>

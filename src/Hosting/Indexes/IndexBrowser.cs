@@ -1,3 +1,4 @@
+using System.Text;
 using RaftKv.Hosting.Keys;
 using RaftKv.Hosting.Requests;
 
@@ -75,7 +76,8 @@ internal static class IndexBrowser
         {
             var sets = await client.GetPageAsync(KeyRange.Prefix(RecordKeys.DefinitionsRoot), new() { KeysOnly = true }, cancellationToken)
                 .ConfigureAwait(false);
-            var prefixes = sets.Items.Select(set => set.Name[RecordKeys.DefinitionsRoot.Length..]).Where(RecordKeys.IsPrefix);
+            var prefixes = sets.Items.Select(set => set.Name[RecordKeys.DefinitionsRoot.Length..])
+                .Where(prefix => RecordKeys.IsPrefix(prefix) && !client.Hides(Encoding.UTF8.GetBytes(prefix)));
             foreach (var prefix in prefixes.TakeWhile(_ => Left >= 0))
             {
                 try

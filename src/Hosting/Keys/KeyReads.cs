@@ -96,6 +96,7 @@ internal static class KeyReads
         if (operation.Kind != OperationKind.Read
             || operation.QuotaRefusal is not null
             || cancellationToken.IsCancellationRequested
+            || client.Hides(key)
             || !client.Executor.TryReadLocal(operation.Route, key, operation.Result, out found, out header)
             || (client.Keys is PinnedRouter pinned && !pinned.TryPinTo(operation.Route.Partition)))
             return false;

@@ -54,7 +54,8 @@ internal static class ManyReads
                 stamps[route.Group] = stamp = executor.ReadLocalStamp(route.Group);
             value.Clear();
             // The group creates the error for a key that holds no plain value.
-            if (stamp == 0 || !executor.TryReadLocal(route, keys[i].Span, value, out var found, out var header) || header.Kind != ValueKind.Bytes)
+            if (stamp == 0 || client.Hides(keys[i].Span)
+                || !executor.TryReadLocal(route, keys[i].Span, value, out var found, out var header) || header.Kind != ValueKind.Bytes)
                 return null;
             bytes += value.Length;
             if (bytes > MaxLocalBytes || (client.Keys is PinnedRouter pinned && !pinned.TryPinTo(route.Partition)))

@@ -29,6 +29,7 @@ internal static class LocalScans
         }
 
         read.Status = OperationStatus.Completed;
+        read.HideSecrets();
         return true;
     }
 

@@ -112,7 +112,7 @@ internal sealed class PendingOperation<T> : Operation, IValueTaskSource<T>, IPoo
         if (!Pool.TryTake(out var operation))
             operation = new PendingOperation<T>();
         operation._owners = 1;
-        operation.HasDates = false;
+        operation.HasDates = operation.IsForReader = false;
         operation.PreferredDateShift = 0;
         operation.Place = default;
         return operation;

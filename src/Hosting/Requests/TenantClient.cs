@@ -47,6 +47,9 @@ internal sealed class TenantClient(
     /// <summary>Null unless the client serves one call: see <see cref="AdmitOnce"/>.</summary>
     public QuotaAdmission? Admission { get; private init; }
 
+    /// <inheritdoc cref="Operation.IsForReader"/>
+    public bool IsForReader { get; private init; }
+
     /// <summary>Keeps the tenant's limits up to date while this object is in use.</summary>
     public object? LimiterUser { get; init; }
 
@@ -109,6 +112,7 @@ internal sealed class TenantClient(
         {
             LimiterUser = LimiterUser,
             Creation = Creation,
+            IsForReader = IsForReader,
             _parent = this,
         };
 
@@ -120,13 +124,19 @@ internal sealed class TenantClient(
             LimiterUser = LimiterUser,
             Creation = Creation,
             ReserveResult = ReserveResult,
+            IsForReader = IsForReader,
             Admission = new QuotaAdmission(_executor.Now + (TenantChecks.Nanoseconds(ownTimeout, timeout) / 2)),
             _parent = _parent ?? this,
         };
 
     /// <summary>Returns a pinned client for reads whose results need memory. Without room, a read is unavailable.</summary>
-    public TenantClient WithResultMemory(Func<Func<int, bool>> reserve) =>
-        new(_executor, Pin().Keys, limits, timeout, limiter, Context) { LimiterUser = LimiterUser, Creation = Creation, ReserveResult = reserve };
+    public TenantClient WithResultMemory(Func<Func<int, bool>> reserve) => CopyPinned(reserve, IsForReader);
+
+    /// <summary>Returns a pinned client for the requests of a read-only token.</summary>
+    public TenantClient ForReader() => CopyPinned(ReserveResult, isForReader: true);
+
+    /// <summary>True if a read of a key would be refused, so that no shortcut may serve it.</summary>
+    public bool Hides(ReadOnlySpan<byte> key) => IsForReader && LibraryKeys.IsSecret(key);
 
     /// <summary>True if the other client was opened with the same name.</summary>
     public bool IsSameTenant(TenantClient other) => keys.IsSameTenant(other.Keys);
@@ -189,6 +199,7 @@ internal sealed class TenantClient(
         var operation = PendingOperation<T>.Rent();
         operation.Client = this;
         operation.IsFollowUp = true;
+        operation.IsForReader = IsForReader;
         operation.Kind = kind;
         operation.Deadline = _executor.Now + TenantChecks.Nanoseconds(ownTimeout, timeout);
         return operation;
@@ -274,6 +285,14 @@ internal sealed class TenantClient(
     /// <param name="pause">Time before the service's next request.</param>
     public bool ReportProblem(string service, string reason, TimeSpan pause) =>
         Context.Problems.Report($"{service} of tenant {Name}", reason, pause + timeout);
+
+    private TenantClient CopyPinned(Func<Func<int, bool>>? reserve, bool isForReader) => new(_executor, Pin().Keys, limits, timeout, limiter, Context)
+    {
+        LimiterUser = LimiterUser,
+        Creation = Creation,
+        ReserveResult = reserve,
+        IsForReader = isForReader,
+    };
 
     /// <summary>An obstacle that would pass by itself stays while the node has not started, or the catalogue has no leader.</summary>
     private UnavailableException DescribeObstacle(string obstacle, bool isTemporary) =>

@@ -1,5 +1,6 @@
 using System.Text;
 using RaftKv.Engine;
+using RaftKv.Engine.State;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Watches;
@@ -50,6 +51,10 @@ internal sealed partial class KeyEvents : IPoolWork, IDisposable
 
     /// <summary>Returns the position before the first change of the present database, which can have replaced an earlier one.</summary>
     public Func<string?> FindBeginning { get; init; } = static () => null;
+
+    /// <summary>True for a notification about a key that a read-only token must not see.</summary>
+    public static bool IsOfSecretKey(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> payload) => channel.StartsWith("__keyspace@"u8)
+        ? LibraryKeys.IsSecret(channel[(channel.IndexOf((byte)':') + 1)..]) : channel.StartsWith("__keyevent@"u8) && LibraryKeys.IsSecret(payload);
 
     public static bool IsKeyEventChannel(ReadOnlySpan<byte> name) => name.StartsWith("__key"u8);
 

@@ -40,6 +40,9 @@ internal sealed class Subscriber(long mostBytes)
     /// <summary>Bytes of subscriptions and messages.</summary>
     public long HeldBytes => SubscribedBytes + WaitingBytes;
 
+    /// <summary>True if the client's token can only read. It gets no notifications of secret keys.</summary>
+    public bool IsReader { get; set; }
+
     public Action? OnMessage { get; set; }
 
     /// <summary>Called with the number of waiting bytes when a message does not fit.</summary>
@@ -89,6 +92,8 @@ internal sealed class Subscriber(long mostBytes)
     /// <summary>Appends a message. Does not block.</summary>
     public void Enqueue(ChannelMessage message)
     {
+        if (IsReader && KeyEvents.IsOfSecretKey(message.Channel, message.Payload.Span))
+            return;
         var waiting = Interlocked.Add(ref _waitingBytes, message.Cost);
         // A message above the limit is accepted if no other message waits.
         if (waiting > mostBytes && waiting > message.Cost)

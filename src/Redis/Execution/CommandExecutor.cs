@@ -322,7 +322,7 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         operation.Plan = plan;
         (operation.Name, operation.StartedAt) = (session.LastCommand!.Name, _startedAt);
         operation.Span = StartSpan(operation.Name);
-        operation.Tenant = session.Tenant;
+        (operation.Tenant, operation.IsForReader) = (session.Tenant, session.IsReader);
         operation.IsSilent = session.Channel.IsSilent;
         pending.Add(operation);
     }
@@ -366,6 +366,8 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         // This thread serves other sockets. A client that reads large values is served by the shard, which shares its
         // time fairly.
         if (pending.ExpectsLargeResult)
+            return false;
+        if (session.IsReader && LibraryKeys.IsSecret(arguments[command.Keys.First]))
             return false;
         var plan = command.PrepareRead!(arguments);
         if (plan.Record is null)

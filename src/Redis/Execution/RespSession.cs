@@ -75,6 +75,9 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     /// <summary>The connection's place at its port; null for a session without a socket.</summary>
     public ClientAdmission.Place? Place { get; set; }
 
+    /// <summary>True if the client's token can only read.</summary>
+    public bool IsReader => Grant is { Role: TokenRole.ReadOnly };
+
     /// <summary>Disconnects the client. Callable from any thread.</summary>
     public Action Disconnect { get; set; } = static () => { };
 
@@ -189,8 +192,18 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     {
         if (database >= _databases.Length)
             Array.Resize(ref _databases, TenantDatabase.Count);
-        return _databases[database] ??= server.RoutesOfDatabase(Tenant, TenantId, database);
+        if (_databases[database] is { } known)
+            return known;
+        var keys = server.RoutesOfDatabase(Tenant, TenantId, database);
+        return _databases[database] = IsReader ? new ReaderDatabase(keys, server.Executor) : keys;
     }
+
+    /// <summary>Like <see cref="KeysOf"/>, for work that clients of other roles join, unless the database may be missing.</summary>
+    public IKeyRouter SharedKeysOf(int database) =>
+        KeysOf(database) is ReaderDatabase { MayBeMissing: false } reader ? reader.ByName : KeysOf(database);
+
+    /// <summary>True if the partitions of a database are unknown. Another client may have created one that a reader has found missing.</summary>
+    public static bool NeedsRoutes(IKeyRouter keys) => keys.Layout is null || keys is ReaderDatabase { MayBeMissing: true };
 
     /// <summary>Returns the log time of a key's group, by which the key expires.</summary>
     public GroupTime TimeOf(ReadOnlySpan<byte> key) => TimeOf(Keys, key);
@@ -259,8 +272,19 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     private void Use(TokenGrant grant)
     {
         _tokenUse?.Dispose();
-        Grant = grant;
+        (Grant, Subscriber.IsReader) = (grant, grant.Role == TokenRole.ReadOnly);
+        ResetRoutersOfOtherRole();
         _tokenUse = server.TokenUses.Begin(grant, Disconnect);
+    }
+
+    /// <summary>The router of a database depends on the role, which a new token can change. An EXEC must not mix the two kinds.</summary>
+    private void ResetRoutersOfOtherRole()
+    {
+        if (!_databases.Skip(1).Any(keys => keys is not null && keys is ReaderDatabase != IsReader))
+            return;
+        MultiExec.InvalidateWatched();
+        _databases = [_databases[0]];
+        Select(Database);
     }
 
     /// <summary>Leaves the tenant: subscriptions end, and an EXEC that depends on watched keys will fail.</summary>
@@ -410,7 +434,7 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     {
         error = null;
         var keys = MultiExec.QueuedDatabase is { } database ? KeysOf(database) : Keys;
-        return keys.Layout is not null || !command.UsesDatabase || TryRefreshRoutes(keys, out error);
+        return !NeedsRoutes(keys) || !command.UsesDatabase || TryRefreshRoutes(keys, out error);
     }
 
     /// <summary>
@@ -506,6 +530,7 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
         }
 
         Subscriber.Clear();
+        Subscriber.IsReader = false;
         if (_limiter is not { } limiter)
             return;
         _limiter = null;

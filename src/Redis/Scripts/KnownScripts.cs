@@ -1,4 +1,5 @@
 using RaftKv.Engine.Budgets;
+using RaftKv.Redis.Execution;
 
 namespace RaftKv.Redis.Scripts;
 
@@ -8,13 +9,18 @@ namespace RaftKv.Redis.Scripts;
 /// <remarks>
 /// Each load and each flush has a time, which is later than all times that its node has seen. A script exists if its latest load is later than its
 /// tenant's latest flush. So nodes can learn of these changes in any order, and any number of times.
+/// Clients with a read-only token add scripts to a scope and to caches of their own. All clients of a tenant find the scripts of both scopes.
+/// Invariant: a reader's script displaces only readers' scripts (ReaderTests).
 /// Invariant: only a loaded script displaces a loaded script (LoadedScriptTests).
 /// Invariant: a node that knows of a flush accepts no script that was loaded before it (LoadedScriptTests).
 /// </remarks>
 internal sealed class KnownScripts
 {
+    /// <summary>Ends the scope of a tenant's readers. A tenant's own scope ends with its id.</summary>
+    private const string ReadersSuffix = ":r";
+
     private readonly Lock _gate = new();
-    private readonly ScriptCache _loaded;
+    private readonly ScriptCache _loaded, _compiled, _loadedByReaders, _compiledForReaders;
 
     // Time of the latest flush, by the scope of its tenant.
     private readonly Dictionary<string, long> _flushedAt = [];
@@ -23,33 +29,41 @@ internal sealed class KnownScripts
     public KnownScripts(RequestMemory memory)
     {
         _loaded = new(memory);
-        Compiled = new(memory, preferred: _loaded);
+        _compiled = new(memory, _loaded);
+        _loadedByReaders = new(memory, _loaded, _compiled);
+        _compiledForReaders = new(memory, _loaded, _compiled, _loadedByReaders);
     }
 
-    public ScriptCache Compiled { get; }
+    /// <summary>Returns the scope to which a client adds its scripts.</summary>
+    public static string ScopeOf(RespSession session) => session.IsReader ? session.ChannelScope + ReadersSuffix : session.ChannelScope;
+
+    public ScriptCache CompiledOf(string scope) => IsOfReaders(scope) ? _compiledForReaders : _compiled;
 
     /// <summary>Returns the compiled code of a script, or else its source. Null if the script is unknown.</summary>
     public ScriptCache.Entry? Find(string scope, string sha)
     {
         // Both searches count as a use.
-        var loaded = _loaded.Find(scope, sha);
-        return Compiled.Find(scope, sha) ?? loaded;
+        var loaded = FindLoaded(scope, sha);
+        return CompiledOf(scope).Find(scope, sha) ?? CompiledOf(OtherScopeOf(scope)).Find(OtherScopeOf(scope), sha) ?? loaded;
     }
 
     /// <summary>Returns the latest load of a script, or the latest flush for an empty SHA-1. Null if there is none.</summary>
     public ScriptChange? FindChange(string scope, string sha)
     {
         if (sha.Length > 0)
-            return _loaded.Find(scope, sha) is { } entry ? new(scope, sha, entry.LoadedAt, entry.Source) : null;
+            return FindLoaded(scope, sha) is { } entry ? new(scope, sha, entry.LoadedAt, entry.Source) : null;
         lock (_gate)
-            return _flushedAt.TryGetValue(scope, out var time) ? new(scope, sha, time) : null;
+            return _flushedAt.TryGetValue(TenantOf(scope), out var time) ? new(TenantOf(scope), sha, time) : null;
     }
 
     /// <summary>True for the load of a script that this node lacks and would accept.</summary>
     public bool IsMissing(ScriptChange change)
     {
         lock (_gate)
-            return !change.IsFlush && change.Time > _flushedAt.GetValueOrDefault(change.Scope) && !_loaded.Contains(change.Scope, change.Sha);
+        {
+            return !change.IsFlush && change.Time > _flushedAt.GetValueOrDefault(TenantOf(change.Scope))
+                && !LoadedOf(change.Scope).Contains(change.Scope, change.Sha);
+        }
     }
 
     /// <summary>Returns the changes behind a given one, without their sources. They are ordered by scope and SHA-1, so a flush is first.</summary>
@@ -57,15 +71,15 @@ internal sealed class KnownScripts
     {
         string[] scopes;
         lock (_gate)
-            scopes = [.. _flushedAt.Keys.Union(_loaded.ListScopes()).Where(scope => string.CompareOrdinal(scope, last.Scope) >= 0)];
-        return scopes.Order(StringComparer.Ordinal).SelectMany(ListTenant).Take(count);
+            scopes = [.. _flushedAt.Keys.Union(_loaded.ListScopes()).Union(_loadedByReaders.ListScopes())];
+        return scopes.Where(scope => string.CompareOrdinal(scope, last.Scope) >= 0).Order(StringComparer.Ordinal).SelectMany(ListTenant).Take(count);
 
         IEnumerable<ScriptChange> ListTenant(string scope)
         {
-            var loads = _loaded.List(scope).Where(entry => scope != last.Scope || string.CompareOrdinal(entry.Sha, last.Sha) > 0)
+            var loads = LoadedOf(scope).List(scope).Where(entry => scope != last.Scope || string.CompareOrdinal(entry.Sha, last.Sha) > 0)
                 .OrderBy(static entry => entry.Sha, StringComparer.Ordinal).Take(count)
                 .Select(entry => new ScriptChange(scope, entry.Sha, entry.LoadedAt));
-            return scope != last.Scope && FindChange(scope, "") is { } flush ? loads.Prepend(flush) : loads;
+            return scope != last.Scope && !IsOfReaders(scope) && FindChange(scope, "") is { } flush ? loads.Prepend(flush) : loads;
         }
     }
 
@@ -88,35 +102,52 @@ internal sealed class KnownScripts
         lock (_gate)
         {
             _latestTime = Math.Max(_latestTime, time);
-            if (time <= _flushedAt.GetValueOrDefault(scope))
+            if (time <= _flushedAt.GetValueOrDefault(TenantOf(scope)))
                 return;
             if (change.IsFlush)
             {
+                _flushedAt[TenantOf(scope)] = time;
                 Flush(scope, time);
+                Flush(OtherScopeOf(scope), time);
                 return;
             }
 
-            var entry = new ScriptCache.Entry(sha, null, source, time);
-            if (_loaded.Find(scope, sha) is { } known ? known.LoadedAt < time : canDisplace || _loaded.HasRoom(scope, entry))
-                _loaded.Add(scope, entry);
-            Compiled.Trim();
+            var (entry, loaded) = (new ScriptCache.Entry(sha, null, source, time), LoadedOf(scope));
+            if (loaded.Find(scope, sha) is { } known ? known.LoadedAt < time : canDisplace || loaded.HasRoom(scope, entry))
+                loaded.Add(scope, entry);
+            _compiled.Trim();
+            _loadedByReaders.Trim();
+            _compiledForReaders.Trim();
         }
     }
 
     /// <summary>Returns the number and the memory of a tenant's scripts.</summary>
     public (int Count, long Bytes) Measure(string scope)
     {
-        var (count, bytes) = _loaded.Measure(scope);
-        return (count + Compiled.List(scope).Count(entry => !_loaded.Contains(scope, entry.Sha)), bytes + Compiled.Measure(scope).Bytes);
+        var readers = OtherScopeOf(scope);
+        ScriptCache.Entry[] all =
+            [.. _loaded.List(scope), .. _compiled.List(scope), .. _loadedByReaders.List(readers), .. _compiledForReaders.List(readers)];
+        return (all.DistinctBy(static entry => entry.Sha).Count(), all.Sum(static entry => entry.Bytes));
     }
+
+    private static bool IsOfReaders(string scope) => scope.EndsWith(ReadersSuffix, StringComparison.Ordinal);
+
+    private static string TenantOf(string scope) => IsOfReaders(scope) ? scope[..^ReadersSuffix.Length] : scope;
+
+    private static string OtherScopeOf(string scope) => IsOfReaders(scope) ? TenantOf(scope) : scope + ReadersSuffix;
+
+    private ScriptCache LoadedOf(string scope) => IsOfReaders(scope) ? _loadedByReaders : _loaded;
+
+    private ScriptCache.Entry? FindLoaded(string scope, string sha) =>
+        LoadedOf(scope).Find(scope, sha) ?? LoadedOf(OtherScopeOf(scope)).Find(OtherScopeOf(scope), sha);
 
     private void Flush(string scope, long time)
     {
-        _flushedAt[scope] = time;
-        var later = Array.FindAll(_loaded.List(scope), entry => entry.LoadedAt > time);
-        _loaded.Clear(scope);
-        Compiled.Clear(scope);
+        var loaded = LoadedOf(scope);
+        var later = Array.FindAll(loaded.List(scope), entry => entry.LoadedAt > time);
+        loaded.Clear(scope);
+        CompiledOf(scope).Clear(scope);
         foreach (var entry in later)
-            _loaded.Add(scope, entry);
+            loaded.Add(scope, entry);
     }
 }

@@ -60,7 +60,7 @@ internal sealed class ScriptAttempt : IDisposable
     /// <summary>Returns the call for a command in a session's database; null if its keys are in several partitions.</summary>
     public ScriptCall? CreateCall(RespSession session, byte[] command, bool hasDates, bool hasSteps)
     {
-        var address = new RequestKeys(_routers[session.Database] ??= session.Keys);
+        var address = new RequestKeys(_routers[session.Database] ??= session.SharedKeysOf(session.Database));
         var isTogether = CommandSink.TryAddKeys(command, ref address);
         if (!isTogether || (address.Hash is null && !address.TryAddAll()))
             return null;

@@ -5,8 +5,8 @@ namespace RaftKv.Redis.Scripts;
 
 /// <summary>Scripts by the scope of their tenant and their SHA-1. Thread-safe.</summary>
 /// <remarks>Invariant: above the common limit, the tenant with the most bytes loses its least recently used script (ScriptTests).</remarks>
-/// <param name="preferred">A cache whose scripts take up to three quarters of this one's common limit; null for none.</param>
-internal sealed class ScriptCache(RequestMemory memory, ScriptCache? preferred = null)
+/// <param name="preferred">Caches whose scripts take up to three quarters of this one's common limit.</param>
+internal sealed class ScriptCache(RequestMemory memory, params ScriptCache[] preferred)
 {
     private const long MaxTenantBytes = 16 << 20, MinBytes = 4 << 20, EntryBytes = 256;
 
@@ -21,7 +21,7 @@ internal sealed class ScriptCache(RequestMemory memory, ScriptCache? preferred =
         get
         {
             var whole = Math.Max(MinBytes, memory.Input.Limit / 4);
-            return Math.Max(whole - (preferred?.Bytes ?? 0), whole / 4);
+            return Math.Max(whole - preferred.Sum(static cache => cache.Bytes), whole / 4);
         }
     }
 

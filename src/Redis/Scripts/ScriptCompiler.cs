@@ -5,9 +5,10 @@ namespace RaftKv.Redis.Scripts;
 
 /// <summary>
 /// Compiles scripts into the cache. A long source can take a second, and the slow commands of all tenants share one thread. So a command with
-/// long sources gets a thread of its own while its connection pauses, and a tenant has at most one such thread. Thread-safe.
+/// long sources gets a thread of its own while its connection pauses, and a tenant has at most one such thread, and one for its readers.
+/// Thread-safe.
 /// </summary>
-internal sealed class ScriptCompiler(ServerContext server, ScriptCache cache)
+internal sealed class ScriptCompiler(ServerContext server, KnownScripts scripts)
 {
     /// <summary>Memory of the scripts that one EXEC may compile. A compiled script can be thirty times as large as its source.</summary>
     public const long MaxExecBytes = 16 << 20;
@@ -38,7 +39,7 @@ internal sealed class ScriptCompiler(ServerContext server, ScriptCache cache)
 
         if (sources.Sum(static source => source.Length) <= ShortSourceBytes || !sources.Exists(source => IsNew(session, source)))
             return true;
-        var (tenant, scope) = (session.Tenant, session.ChannelScope);
+        var (tenant, scope) = (session.Tenant, KnownScripts.ScopeOf(session));
         lock (_gate)
         {
             if (!_running.TryGetValue(scope, out var task))
@@ -60,23 +61,24 @@ internal sealed class ScriptCompiler(ServerContext server, ScriptCache cache)
     /// <param name="compiledBytes">The memory of the script if it was compiled for this command, or of the compiler if it failed.</param>
     public CompiledScript? Load(RespSession session, ReadOnlySpan<byte> source, out string? error, out long compiledBytes)
     {
-        var (sha, prepared) = (ShaOf(source), session.Prepared as Compilation);
+        var (sha, prepared, scope) = (ShaOf(source), session.Prepared as Compilation, KnownScripts.ScopeOf(session));
         (var script, error, compiledBytes) = prepared?.Outcomes.GetValueOrDefault(sha, new(null, prepared.Refusal, 0))
-            ?? FindOrCompile(session.Tenant, session.ChannelScope, sha, source);
+            ?? FindOrCompile(session.Tenant, scope, sha, source);
         if (prepared is not null && script is not null)
         {
             // A repeated script counts once. An EVALSHA may follow, and the cache may have dropped the script.
             prepared.Outcomes[sha] = new(script, null, 0);
-            cache.Add(session.ChannelScope, script, source);
+            scripts.CompiledOf(scope).Add(scope, script, source);
         }
 
         return script;
     }
 
-    private static string ShaOf(ReadOnlySpan<byte> source) => source.Length <= CompiledScript.MaxSourceBytes ? CompiledScript.ShaOf(source) : "";
+    /// <summary>True if <see cref="Load"/> would compile a source.</summary>
+    public bool IsNew(RespSession session, ReadOnlySpan<byte> source) => source.Length <= CompiledScript.MaxSourceBytes
+        && KnownScripts.ScopeOf(session) is var scope && scripts.CompiledOf(scope).Find(scope, ShaOf(source))?.Script is null;
 
-    private bool IsNew(RespSession session, ReadOnlySpan<byte> source) =>
-        source.Length <= CompiledScript.MaxSourceBytes && cache.Find(session.ChannelScope, ShaOf(source))?.Script is null;
+    private static string ShaOf(ReadOnlySpan<byte> source) => source.Length <= CompiledScript.MaxSourceBytes ? CompiledScript.ShaOf(source) : "";
 
     private void CompileAll(string tenant, string scope, List<byte[]> sources, Compilation compilation)
     {
@@ -113,6 +115,7 @@ internal sealed class ScriptCompiler(ServerContext server, ScriptCache cache)
 
     private Outcome FindOrCompile(string tenant, string scope, string sha, ReadOnlySpan<byte> source, bool hasOwnThread = false)
     {
+        var cache = scripts.CompiledOf(scope);
         if (cache.Find(scope, sha)?.Script is { } known)
             return new(known, null, 0);
         using var memory = new ScriptMemory(server.Memory, tenant);

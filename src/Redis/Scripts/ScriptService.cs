@@ -24,7 +24,7 @@ internal sealed class ScriptService : IScripts
     public ScriptService(ServerContext server, CommandIndex commands)
     {
         (Server, Commands, Known) = (server, commands, new(server.Memory));
-        (Compiler, Exchange) = (new(server, Known.Compiled), new(server, Known));
+        (Compiler, Exchange) = (new(server, Known), new(server, Known));
     }
 
     public ServerContext Server { get; }
@@ -66,14 +66,14 @@ internal sealed class ScriptService : IScripts
         var unknown = new HashSet<string>();
         for (var i = first; i < first + count; i++)
         {
-            if (ReadSha(a[i]) is { } sha && Known.Find(session.ChannelScope, sha) is null)
+            if (ReadSha(a[i]) is { } sha && Known.Find(KnownScripts.ScopeOf(session), sha) is null)
                 unknown.Add(sha);
         }
 
         if (unknown.Count == 0)
             return true;
         session.CountOperation(ShaLength * unknown.Count);
-        session.PauseForNodes(Exchange.FetchAsync(session.ChannelScope, unknown));
+        session.PauseForNodes(Exchange.FetchAsync(KnownScripts.ScopeOf(session), unknown));
         return false;
     }
 
@@ -113,7 +113,7 @@ internal sealed class ScriptService : IScripts
     /// <summary>True if EVAL or EVALSHA may have to compile its script.</summary>
     public bool IsSlow(RespSession session, RespArguments a) => a.Count > 1 && (HasSha(a[0])
         ? Find(session, a[1]) is { Script: null }
-        : a[1].Length > ShortSourceBytes || Known.Compiled.Find(session.ChannelScope, CompiledScript.ShaOf(a[1]))?.Script is null);
+        : a[1].Length > ShortSourceBytes || Compiler.IsNew(session, a[1]));
 
     public ReplyPlan Plan(RespSession session, RespCommand command, RespArguments arguments)
     {
@@ -141,7 +141,7 @@ internal sealed class ScriptService : IScripts
     }
 
     public ScriptCache.Entry? Find(RespSession session, ReadOnlySpan<byte> sha) =>
-        ReadSha(sha) is { } text ? Known.Find(session.ChannelScope, text) : null;
+        ReadSha(sha) is { } text ? Known.Find(KnownScripts.ScopeOf(session), text) : null;
 
     /// <summary>Removes a tenant's scripts from all nodes.</summary>
     public NodeQuestion? Flush(RespSession session) => Exchange.Flush(session.ChannelScope, tellsPeers: Server.Executor.FeatureLevel >= Level);

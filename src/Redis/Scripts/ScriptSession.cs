@@ -1,9 +1,11 @@
 using System.Globalization;
 using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
 using RaftKv.Hosting.Requests;
 using RaftKv.Redis.Execution;
 using RaftKv.Redis.Protocol;
@@ -24,7 +26,7 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
     private const int MaxKeysOfCall = 16;
 
     private readonly CommandSink _sink = new() { CanUndo = false };
-    private readonly PooledBuffer _reply = new(), _arguments = new();
+    private readonly PooledBuffer _reply = new(), _arguments = new(), _visible = new();
     private readonly List<ArgumentRange> _ranges = [];
     private readonly List<ScriptCall> _calls = [];
 
@@ -64,7 +66,7 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
     {
         _reply.Clear();
         _session.Writer.Protocol = protocol;
-        if (_session.Keys.Layout is null)
+        if (RespSession.NeedsRoutes(_session.Keys))
             await LoadRoutesAsync().ConfigureAwait(false);
         var error = Encode(step,
             called is null ? RespArguments.Join(step.Arguments, _arguments, _ranges) : RespArguments.Join(called, _arguments, _ranges));
@@ -107,6 +109,7 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
         _sink.Dispose();
         _reply.Dispose();
         _arguments.Dispose();
+        _visible.Dispose();
         _operation.Release();
     }
 
@@ -215,6 +218,11 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
         var command = new byte[CommandEnvelope.Size + body.Length];
         CommandEnvelope.SetKind(command, kind);
         body.CopyTo(command.AsSpan(CommandEnvelope.Size));
+        if (_session.IsReader && !ReaderView.Allows(command))
+            return Refusal.Secret.ToRedisError();
+        // The other jobs of an attempt may write, which would create the database.
+        if (_session.Keys is ReaderDatabase { MayBeMissing: true })
+            _job.RequireLongRun();
         if (attempt.CreateCall(_session, command, _operation.HasDates, hasSteps: _operation.Plan.Steps is not null) is not { } call)
             return kind is CommandKind.Scan or CommandKind.Count or CommandKind.KeyAt ? Replies.NotTogetherInExec : Replies.KeysApart;
         // A listing conflicts with any new key in its range, and would fail the other jobs of the attempt.
@@ -237,6 +245,16 @@ internal sealed class ScriptSession(ScriptService service, ScriptAttempt attempt
     /// <summary>Returns an error if the call fails a command whose calls take effect together; otherwise null.</summary>
     private string? AddResult(ScriptCall call, ReadOnlySpan<byte> result)
     {
+        // The commit checks the whole result, so only the script gets the filtered one.
+        if (_session.IsReader && !call.HasKeys)
+        {
+            _visible.Clear();
+            _visible.Write(result);
+            if (!ReaderView.TryFilter(call.Command, _visible))
+                return Refusal.Secret.ToRedisError();
+            result = _visible.Span;
+        }
+
         var isWhole = _sink.IsAllOrNothing || _operation.Plan.Steps is ReadThenWrite { IsWriting: true };
         if (isWhole && _calls.Count > 1 && new CommandResult(result) is { Status: not (ResultStatus.Ok or ResultStatus.NotFound) } failure)
         {

@@ -40,6 +40,7 @@ internal static partial class CoreFeatureRules
         "src/Engine/State/Execution/UserKeys.cs",
         "src/Engine/State/Machine/CommandScope.cs",
         "src/Engine/State/Machine/CommandTable.cs",
+        "src/Engine/State/Machine/ReaderView.cs",
         "src/Engine/State/Machine/StateMachine.cs",
         "src/Engine/State/Transactions/PreparedTransaction.cs",
         "src/Engine/State/Transactions/QueueNumbers.cs",

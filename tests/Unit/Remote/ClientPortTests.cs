@@ -29,6 +29,7 @@ using RaftKv.Hosting.Tenants;
 using RaftKv.Testing;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.State;
+using RaftKv.Tests.Unit.Server.Access;
 using Xunit;
 using static RaftKv.Tests.Harness.RawClient;
 
@@ -59,20 +60,11 @@ public sealed class ClientPortTests : IAsyncLifetime
     [Fact]
     public async Task Only_the_commands_of_the_API_pass_and_only_queries_pass_with_a_read_only_token()
     {
-        const string Queries = "AwaitLock CountRange ElementBrowse ElementGet ElementRequire ElementScan EndReservation Get ListGuards ListRange "
-            + "Preview QueueBrowse QueueList QueuePeek QueuePoll RangeRequire ReadTenure ReserveKeys SampleKeys Scan SortedSetGet SortedSetRange "
-            + "SortedSetRequire StreamRange Watch";
-        const string Writes = "AcquireLock AcquireLockBeyondQuota AcquireLockWithinAllowance CompareAndSet Custom Delete DeleteListed DeleteRecord "
-            + "ElementPut ElementRemove Expire GuardSet HashIncrement Increment ListPop ListPush OpenSession "
-            + "Put PutBeyondQuota PutRecord PutWithinAllowance QueueAdd QueueAddBeyondQuota QueueAddWithinAllowance QueueCancel QueueClear "
-            + "QueueComplete QueueDeadLetter QueueExchange QueueMove QueuePost QueueRemove QueueSettle QueueTake QueueWork "
-            + "ReleaseLock RenewLock ResolveOutcome SetGuard SortedSetAdd SortedSetRemove SortedSetRemoveRange "
-            + "StreamAdd TakePermits WithdrawClaim";
         using var writer = await CreateTenantAsync("a");
         using var reader = await ConnectAsync(Node, "a", await Port.Tenants.Tokens.CreateTokenAsync("r", TokenRole.ReadOnly, "a", null, default));
-        var queries = Queries.Split(' ');
-        var inBatch = queries.Concat(Writes.Split(' ')).Where(k => Enum.Parse<CommandKind>(k).CanBeLinked()).Order(StringComparer.Ordinal).ToList();
-        Assert.Equal(Writes.Split(' '), await ListAllowedAsync(writer.WriteAsync));
+        var (queries, writes) = (ListKinds(Right.Reader), ListKinds(Right.Writer));
+        var inBatch = queries.Concat(writes).Where(k => Enum.Parse<CommandKind>(k).CanBeLinked()).Order(StringComparer.Ordinal).ToList();
+        Assert.Equal(writes, await ListAllowedAsync(writer.WriteAsync));
         Assert.Equal(queries, await ListAllowedAsync(c => writer.ReadAsync(c)));
         Assert.Equal(inBatch, await ListAllowedAsync(c => writer.WriteAsync(Batch(c))));
         Assert.Equal(inBatch, await ListAllowedAsync(c => writer.TransactAsync(Encode(into => new BatchBuilder(into).Add(c, isRequired: true)))));
@@ -409,6 +401,13 @@ public sealed class ClientPortTests : IAsyncLifetime
             batch.Add(command);
         return into.Span.ToArray();
     }
+
+    /// <summary>Returns the kinds of a row, without those that contain batches.</summary>
+    private static string[] ListKinds(Right right) =>
+    [
+        .. Enum.GetNames<CommandKind>().Where(kind => RightsTable.All[(Server.Access.Port.Client, kind)] == right)
+            .Except(["Batch", "GroupBatch", "ReadTransaction"]).Order(StringComparer.Ordinal),
+    ];
 
     /// <summary>Sends a command with each byte as its kind, and returns the kinds that are not denied.</summary>
     private static async Task<SortedSet<string>> ListAllowedAsync(Func<byte[], Task<RawAnswer>> send)

@@ -13,8 +13,11 @@ internal static class RequestTenant
 
     /// <summary>Pins a request to the tenant of its token.</summary>
     /// <exception cref="UnavailableException">The catalogue did not answer.</exception>
-    public static async ValueTask AdmitAsync(HttpContext context, TenantDirectory tenants, TokenGrant grant) =>
-        context.Items[Key] = new Tenant(await tenants.Open(grant.Tenant!).Client.PinAsync(grant.TenantId, context.RequestAborted));
+    public static async ValueTask AdmitAsync(HttpContext context, TenantDirectory tenants, TokenGrant grant)
+    {
+        var client = await tenants.Open(grant.Tenant!).Client.PinAsync(grant.TenantId, context.RequestAborted);
+        context.Items[Key] = new Tenant(grant.Role == TokenRole.ReadOnly ? client.ForReader() : client);
+    }
 
     /// <summary>Returns the tenant that the route names. Without a tenant's token, it is the one that answers first.</summary>
     public static Tenant Open(this TenantDirectory tenants, HttpContext context, string name) =>

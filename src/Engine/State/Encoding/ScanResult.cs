@@ -24,6 +24,8 @@ public ref struct ScanResult
 
     public uint Count { get; }
 
+    internal readonly bool HasValues => !_keysOnly;
+
     /// <summary>True if another page may follow.</summary>
     public bool HasMore { get; }
 

@@ -27,6 +27,11 @@ public sealed class ScratchState : IDisposable
     private readonly HashSet<ulong> _collections = [];
 
     public ScratchState()
+        : this(isStaged: true)
+    {
+    }
+
+    private ScratchState(bool isStaged)
     {
         var partitions = new PartitionTable();
         _history = new ChangeHistory(partitions, new HistoryBudget(1 << 20));
@@ -34,7 +39,22 @@ public sealed class ScratchState : IDisposable
         {
             CustomCommands = FrozenDictionary<string, CustomCode>.Empty,
         };
-        _context.Staged.Begin();
+        if (isStaged)
+            _context.Staged.Begin();
+    }
+
+    /// <summary>Runs an encoded query on a partition without keys, and replaces <paramref name="result"/>.</summary>
+    public static void QueryEmpty(ReadOnlySpan<byte> command, PooledBuffer result)
+    {
+        using var empty = new ScratchState(isStaged: false);
+        var context = empty._context;
+        result.Clear();
+        // A watch continues at revision 1, which is before all changes of a new partition.
+        context.Begin(index: 1, time: 1, mayWrite: false, result);
+        context.SelectPartition(empty._partition);
+        CommandTable.Apply(context, CommandEnvelope.Kind(command), command[CommandEnvelope.Size..]);
+        if (!context.Reply.CheckLength())
+            context.Reply.WriteExceeded(context.Meter.Exceeded);
     }
 
     /// <summary>Returns the approximate memory of a database's records, with the overhead of all records, in bytes.</summary>

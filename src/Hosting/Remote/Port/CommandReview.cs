@@ -145,10 +145,17 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
             if (Refusal is not null)
                 return;
             // The byte of the kind stands before the body.
-            if (kind.CanBeLinked() && ((ReadOnlySpan<byte>)command).Overlaps(body, out var start))
-                Check(ref command[start - 1], body, index);
-            else
+            if (!kind.CanBeLinked() || !((ReadOnlySpan<byte>)command).Overlaps(body, out var start))
+            {
                 Refusal = NotForClients;
+                return;
+            }
+
+            Check(ref command[start - 1], body, index);
+            // A reader has not seen the secret keys of its range, so it cannot expect them.
+            if (kind == CommandKind.RangeRequire && grant.Role == TokenRole.ReadOnly && port.Runtime.FeatureLevel >= LibraryKeys.Level
+                && RangeRequireCommand.TryRead(body, out var range))
+                command[start] = (range.Terms with { SkipsSecrets = true }).Flags;
             if (Refusal is null && QueueOperands.FindAuditedAction(kind, body) is not null)
                 Refusal = NotForClients;
         }

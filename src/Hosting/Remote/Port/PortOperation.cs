@@ -120,6 +120,7 @@ internal sealed class PortOperation : Operation, IRemoteCaller, IPoolWork
         operation.Type = request.Type;
         operation.Kind = request.Type == RequestType.Transaction ? OperationKind.Write : (OperationKind)request.Type;
         operation.HasDates = request.HasDates;
+        operation.IsForReader = requests.Grant.Role == TokenRole.ReadOnly;
         operation.IsClaimedFollowUp = request.IsFollowUp;
         operation.IsDebt = request.IsDebt;
         operation.Deadline = port.Runtime.Now + Math.Min(timeout, LongestStay);

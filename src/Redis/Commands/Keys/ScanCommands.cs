@@ -55,7 +55,7 @@ internal static class ScanCommands
 
     public static ReplyPlan RandomKey(RespSession session, RespArguments a, CommandSink sink)
     {
-        if (!WalkingCommand.IsNeeded(session, sink))
+        if (!WalkingCommand.IsNeeded(session, sink) && (sink.IsExec || !session.IsReader))
         {
             EncodeRandomKey(sink.BeginCommand());
             return ReplyPlan.Of(KeyOrNull);
@@ -131,18 +131,47 @@ internal static class ScanCommands
     {
         private bool _hasWrapped;
 
+        // A reader that has drawn a secret key gets the partition's first visible one.
+        private bool _isListing;
+
         protected override bool IsExclusive => false;
 
-        protected override void EncodeVisit(PooledBuffer into, byte[]? after) => EncodeRandomKey(into);
+        protected override void EncodeVisit(PooledBuffer into, byte[]? after)
+        {
+            if (_isListing)
+                ScanCommand.Encode(into, [], after, after is not null, [], maxCount: 1, ScanOptions.PageBytes, namesOnly: true);
+            else
+                EncodeRandomKey(into);
+        }
 
         protected override bool OnVisited(RespSession session, RespOperation operation, CommandResult result)
         {
-            if (result.Status == ResultStatus.Ok)
+            if (!_isListing && result.Status == ResultStatus.Ok)
                 return WriteKey(session, result);
+            if (!_isListing && session.IsReader)
+            {
+                _isListing = true;
+                return PrepareStep(operation);
+            }
+
+            var page = _isListing ? result.Scan : default;
+            if (page.MoveNext())
+            {
+                session.Writer.Bulk(page.Key);
+                return true;
+            }
+
+            if (page.HasMore)
+                return !TryReadNextPage(operation, result);
+            _isListing = false;
             if (TryVisitNext(operation) && (!_hasWrapped || Walk.Position.Start < start))
                 return false;
             if (_hasWrapped || start == 0)
-                return WriteKey(session, result);
+            {
+                session.Writer.Null();
+                return true;
+            }
+
             _hasWrapped = true;
             return BeginWalk(session.Keys, operation);
         }

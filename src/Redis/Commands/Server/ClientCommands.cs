@@ -1,5 +1,4 @@
 using System.Text;
-using RaftKv.Consensus.Tenants;
 using RaftKv.Redis.Execution;
 using RaftKv.Redis.Protocol;
 
@@ -75,8 +74,9 @@ internal static class ClientCommands
     /// <summary>CLIENT LIST [TYPE normal|master|replica|pubsub] [ID id ...]</summary>
     public static void List(RespSession session, RespArguments a)
     {
-        // Clients of the default tenant see all connections, other clients only those of their tenant.
-        var clients = session.Clients.Sessions.Where(s => session.Tenant == TenantRecord.Default || s.Tenant == session.Tenant);
+        // Where no token is required, anybody who connects is an operator until it enters another tenant.
+        var seesAll = session.Grant is { IsAdministrator: true } || (!session.Server.RequiresToken && session.TenantId == 0);
+        var clients = session.Clients.Sessions.Where(s => seesAll || (!s.NeedsAuthentication && s.ChannelScope == session.ChannelScope));
         if (a.Count == 4 && a.Is(2, "TYPE"u8))
         {
             if (!a.Is(3, "NORMAL"u8) && !a.Is(3, "PUBSUB"u8) && !a.Is(3, "MASTER"u8) && !a.Is(3, "REPLICA"u8) && !a.Is(3, "SLAVE"u8))

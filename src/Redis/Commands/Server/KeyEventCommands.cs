@@ -54,7 +54,7 @@ internal static class KeyEventCommands
             return ReplyPlan.Fail(refusal);
         var request = new SubscriptionRequest(kind == SubscriptionKind.Pattern);
         for (var i = 1; i < a.Count; i++)
-            request.Add(a[i].ToArray(), session.Server.Channels);
+            request.Add(a[i].ToArray(), session);
         return request.Begin(session, sink);
     }
 
@@ -113,14 +113,16 @@ internal static class KeyEventCommands
         // True if a pattern covers all databases, including later ones.
         private bool _coversAllDatabases;
 
-        public void Add(byte[] name, ChannelHub hub)
+        public void Add(byte[] name, RespSession session)
         {
             _names.Add(name);
-            if (!hub.GetsEvents(name, isPattern))
+            if (!session.Server.Channels.GetsEvents(name, isPattern))
                 return;
             var database = DatabaseOf(name, isPattern);
-            _databases.Add(database ?? 0);
-            _coversAllDatabases |= isPattern && database is null;
+            // A feed would create its database. The catalogue's feed waits for it instead.
+            var mayBeMissing = database is { } number && session.KeysOf(number) is ReaderDatabase { MayBeMissing: true };
+            _databases.Add(mayBeMissing ? 0 : database ?? 0);
+            _coversAllDatabases |= mayBeMissing || (isPattern && database is null);
         }
 
         public ReplyPlan Begin(RespSession session, CommandSink sink)
@@ -171,7 +173,7 @@ internal static class KeyEventCommands
             if (_cataloguePosition is not null)
                 FollowCatalogue(session, _cataloguePosition);
             foreach (var (database, position) in _feeds)
-                Follow(session.Server, session.ChannelScope, session.KeysOf(database), database, position);
+                Follow(session.Server, session.ChannelScope, session.SharedKeysOf(database), database, position);
             return true;
         }
     }

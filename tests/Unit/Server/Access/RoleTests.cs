@@ -7,7 +7,16 @@ using Microsoft.AspNetCore.Routing;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.AspNetCore.Http;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Batches;
+using RaftKv.Engine.State.Commands.Control;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Commands.Transactions;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Hosting;
 using RaftKv.Hosting.Ports;
+using RaftKv.Hosting.Remote;
+using RaftKv.Hosting.Tenants;
 using RaftKv.Redis.Audit;
 using RaftKv.Redis.Commands;
 using RaftKv.Redis.Connections;
@@ -20,116 +29,158 @@ using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Access;
 
-/// <summary>What each role may do: every Redis command and every HTTP route.</summary>
+/// <summary>What each role may do: every Redis command, HTTP route and request of a .NET client.</summary>
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class RoleTests
 {
-    /// <summary>
-    /// Commands that neither read nor write keys according to their flags, and that a token that can only read may use. A new command of
-    /// this kind needs a decision: add it here, or set <see cref="RespCommand.NeedsWriteAccess"/>.
-    /// </summary>
-    private static readonly HashSet<string> AllowedForReaders =
-    [
-        "auth", "client|getname", "client|help", "client|id", "client|info", "client|list", "client|no-evict", "client|no-touch", "client|reply",
-        "client|setinfo", "client|setname", "command", "command|count", "command|docs", "command|getkeys", "command|getkeysandflags", "command|help",
-        "command|info", "command|list", "config|get", "config|help", "config|resetstat", "config|set", "discard", "echo", "exec", "function|dump",
-        "function|flush", "function|help", "function|list", "function|stats", "hello", "info", "memory|help", "multi", "object|help", "ping",
-        "psubscribe", "pubsub|channels", "pubsub|help", "pubsub|numpat", "pubsub|numsub", "punsubscribe", "quit", "reset", "save", "select",
-        "shutdown", "subscribe", "swapdb", "time", "unsubscribe", "unwatch", "wait", "watch",
-        "xgroup|help", "xinfo|help", "eval", "evalsha", "script|exists", "script|help", "script|load",
-        "pubsub|shardchannels", "pubsub|shardnumsub", "ssubscribe", "sunsubscribe",
-    ];
-
-    /// <summary>The least rights of each route. A new route needs a decision.</summary>
-    private static readonly Dictionary<RouteAccess, string[]> Routes = new()
-    {
-        [RouteAccess.None] =
-        [
-            "getConsole", "getConsoleScript", "getConsoleStyle", "getConsoleIcon", "getHealth", "getOpenApi", "getReadiness", "getServing",
-            "deleteCookie",
-        ],
-        [RouteAccess.AnyToken] = ["getAccess"],
-        [RouteAccess.Metrics] = ["getMetrics"],
-        [RouteAccess.ReadTenant] =
-        [
-            "getKey", "getLock", "getMessageValue", "listElements", "listGuards", "listKeys", "listLocks", "listQueues", "peekMessages", "setCookie",
-            "watch", "getTenantOutcome", "listPrefixes", "listIndexes", "lookUpRecords", "countKeys", "getKeys", "listSubscriptions",
-        ],
-        [RouteAccess.WriteTenant] =
-        [
-            "acquireLock", "createLease", "deleteKey", "guardKeys", "keepLease", "putKey", "releaseLock", "renewLock", "revokeLease", "transact",
-            "unguardKeys", "discardDeadLetter", "cancelMessage", "retryDeadLetters", "deleteRange", "pauseQueue", "resumeQueue",
-        ],
-        [RouteAccess.Administrator] =
-        [
-            "addGroup", "changeGroup", "changeTenant", "createBackup", "createNamedToken", "createTenant", "createToken", "drainNode", "dropTenant",
-            "getAvailability", "getCluster", "getEncryption", "getGroup", "getLive", "getOutcome", "getRestore", "getTenant", "giveUpNode",
-            "listAudit", "listFailovers", "listGroups", "listMoves", "listNodes", "listPartitions", "listTenants", "listTokens", "listTransactions",
-            "movePartition", "removeGroup", "removeNode", "removeToken", "restore", "revokeTokens", "rotateDataKey", "setReplicationFactor",
-            "skipEntry", "undrainNode", "upgradeCluster", "findTenants", "surveyQueues", "getTenantOrigins", "importKeys",
-            "retryDeadLettersOfTenants",
-        ],
-    };
+    /// <summary>The identities of callers. Those of a tenant belong to the tenant that is used, except for "other".</summary>
+    private static readonly string[] Roles = ["none", "wrong", "metrics", "other", "read-only", "read-write", "unnamed", "administrator"];
 
     private static IEnumerable<RespCommand> Commands =>
         CommandTable.All.SelectMany(c =>
             c.Subcommands is { } all && c is { Handle: null, Encode: null } ? all.All : (c.Subcommands?.All ?? []).Prepend(c));
 
     [Fact]
-    public async Task A_token_that_can_only_read_is_refused_for_every_command_that_writes()
+    public async Task Every_operation_of_every_port_is_open_to_exactly_the_roles_of_its_row()
     {
-        using var fixture = new RespFixture(requiresToken: true, schedule: static item => item.Execute());
-        await fixture.CreateTenantAsync("orders");
-        var (reader, writer) = (await CreateAsync(fixture, TokenRole.ReadOnly), await CreateAsync(fixture, TokenRole.ReadWrite));
-        foreach (var command in Commands)
+        await using var cluster = new TestCluster(1);
+        var node = await cluster.StartAsync(0);
+        await node.FirstReady;
+        await Wait.UntilAsync(() => node.Runtime.FeatureLevel == FeatureLevel.Current);
+        var tokens = await CreateTokensAsync(node.Tenants);
+        List<Attempt> attempts =
+            [.. await WalkRoutesAsync(node, tokens), .. await WalkRedisCommandsAsync(), .. await WalkClientRequestsAsync(node, tokens)];
+        var wrong = RightsTable.All.Keys.Except(attempts.Select(a => (a.Port, a.Name)))
+            .Select(row => $"{row} has a row, but does not exist").ToList();
+        foreach (var operation in attempts.GroupBy(a => (a.Port, a.Name)))
         {
-            var reads = (command.Flags & CommandFlags.ReadOnly) != 0;
-            var writes = (command.Flags & CommandFlags.Write) != 0;
-            var isDecided = reads || writes || command.NeedsWriteAccess || AllowedForReaders.Contains(command.Name);
-            Assert.True(isDecided, $"decide who may use {command.Name}");
-            string[] words = [.. command.Name.Split('|'), .. Enumerable.Repeat("1", Math.Abs(command.Arity))];
-            words = words[..Math.Abs(command.Arity)];
-            foreach (var isInMulti in new[] { false, true })
-            {
-                foreach (var (token, isRefused) in new[] { (reader, command.NeedsWriteAccess), (writer, false) })
-                {
-                    var client = fixture.Connect();
-                    Assert.Equal("+OK\r\n", client.Do("AUTH", "orders", token));
-                    if (isInMulti)
-                        client.Do("MULTI");
-                    Assert.True(client.Do(words).StartsWith("-NOPERM ", StringComparison.Ordinal) == isRefused, $"{command.Name} {isInMulti}");
-                    if (isInMulti && isRefused)
-                        Assert.StartsWith("-EXECABORT", client.Do("EXEC"), StringComparison.Ordinal);
-                }
-            }
+            var allowed = string.Join(' ', operation.Where(a => a.IsAllowed).Select(a => a.Role).Distinct());
+            if (!RightsTable.All.TryGetValue(operation.Key, out var right))
+                wrong.Add($"{operation.Key} has no row in {nameof(RightsTable)}; it is open to: {allowed}");
+            else if (operation.Any(a => a.IsAllowed != HasRight(a.Role, right)))
+                wrong.Add($"{operation.Key} needs {right}, but is open to: {allowed}");
         }
+
+        Assert.True(wrong.Count == 0, string.Join('\n', wrong));
     }
 
     [SeededProperty(60)]
     public void No_commands_of_a_client_that_can_only_read_change_data(Seed seed) => ChangeNothingAsync(new Random(seed)).GetAwaiter().GetResult();
 
-    [Fact]
-    public async Task Every_route_is_open_to_the_roles_that_may_use_it()
+    private static bool HasRight(string role, Right right) => right == Right.Anybody || role switch
     {
-        await using var cluster = new TestCluster(1);
-        var node = await cluster.StartAsync(0);
-        await node.FirstReady;
-        await node.Tenants.CreateAsync("orders");
-        await node.Tenants.CreateAsync("users");
-        var directory = Directory.CreateTempSubdirectory("raftkv-test-").FullName;
-        var file = new AdministratorToken(directory, NullLogger.Instance);
+        "file" or "administrator" => right != Right.Nobody,
+        "read-write" => right is Right.AnyToken or Right.Reader or Right.Writer,
+        // Such a token is found only through the name of its tenant.
+        "unnamed" => right is Right.Reader or Right.Writer,
+        "read-only" => right is Right.AnyToken or Right.Reader,
+        "metrics" => right is Right.AnyToken or Right.Metrics,
+        "other" => right == Right.AnyToken,
+        _ => false,
+    };
+
+    /// <summary>Creates the tenant "orders", and returns a token for each of the <see cref="Roles"/>.</summary>
+    private static async Task<Dictionary<string, string>> CreateTokensAsync(TenantDirectory tenants)
+    {
+        await tenants.CreateAsync("orders");
+        await tenants.CreateAsync("users");
         var tokens = new Dictionary<string, string>
         {
             ["none"] = "",
             ["wrong"] = "wrong",
-            ["file"] = File.ReadAllText(Path.Combine(directory, AdministratorToken.FileName)).Trim(),
-            ["unnamed"] = await node.Tenants.CreateTokenAsync("orders"),
-            ["other"] = await node.Tenants.Parts.Tokens.CreateTokenAsync("o", TokenRole.ReadWrite, "users", null, default),
+            ["unnamed"] = await tenants.CreateTokenAsync("orders"),
+            ["other"] = await tenants.Parts.Tokens.CreateTokenAsync("o", TokenRole.ReadWrite, "users", null, default),
         };
         foreach (var role in Enum.GetValues<TokenRole>())
             tokens[TokenRoles.NameOf(role)] =
-                await node.Tenants.Parts.Tokens.CreateTokenAsync($"{role}", role, TokenRoles.NeedsTenant(role) ? "orders" : null, null, default);
+                await tenants.Parts.Tokens.CreateTokenAsync($"{role}", role, TokenRoles.NeedsTenant(role) ? "orders" : null, null, default);
+        Assert.Equal(Roles.Order(StringComparer.Ordinal), tokens.Keys.Order(StringComparer.Ordinal));
+        return tokens;
+    }
 
+    private static async Task<List<Attempt>> WalkRedisCommandsAsync()
+    {
+        using var fixture = new RespFixture(requiresToken: true, schedule: static item => item.Execute());
+        var (tokens, attempts) = (await CreateTokensAsync(fixture.Tenants), new List<Attempt>());
+        foreach (var (command, role, isInMulti) in from command in Commands from role in Roles from isInMulti in (bool[])[false, true]
+            select (command, role, isInMulti))
+        {
+            using var client = fixture.Connect();
+            if (role != "none")
+                await client.DoAsync("AUTH", "orders", tokens[role]);
+            var isQueued = isInMulti && client.Do("MULTI") == "+OK\r\n";
+            string[] words = [.. command.Name.Split('|'), .. Enumerable.Repeat("1", Math.Abs(command.Arity))];
+            var isRefused = client.Do(words[..Math.Abs(command.Arity)]).Split(' ')[0] is "-NOPERM" or "-NOAUTH";
+            attempts.Add(new(Port.Redis, command.Name, role, !isRefused));
+            if (isQueued && isRefused)
+                Assert.StartsWith("-EXECABORT", client.Do("EXEC"), StringComparison.Ordinal);
+        }
+
+        return attempts;
+    }
+
+    /// <summary>A command is allowed if the port admits it as a read or as a write. Most bodies are malformed, which is checked later.</summary>
+    private static async Task<List<Attempt>> WalkClientRequestsAsync(RaftKvNode node, Dictionary<string, string> tokens)
+    {
+        var attempts = new List<Attempt>();
+        var actions = typeof(DirectoryCall).GetFields().Where(f => f.IsLiteral).Select(f => f.GetRawConstantValue()).OfType<string>().ToList();
+        foreach (var role in Roles)
+        {
+            using var client = await RawClient.ConnectAsync(node, "orders", tokens[role]);
+            var (route, isWelcome) = (client.Route, client.Goodbye is null);
+            foreach (var kind in Enum.GetValues<CommandKind>())
+            {
+                client.Route = kind == CommandKind.WatchGroup ? route with { Partition = 0 } : route;
+                var command = EncodeSample(kind, route.Partition);
+                var isAllowed = isWelcome && (!IsDenied(await client.ReadAsync(command))
+                    || (!IsDenied(await client.SendWriteAsync(RawClient.Encode(OpenSessionCommand.Encode)))
+                        && !IsDenied(await client.WriteAsync(command))));
+                attempts.Add(new(Port.Client, $"{kind}", role, isAllowed));
+            }
+
+            var grant = await node.Tenants.Parts.Tokens.FindTokenAsync(tokens[role], "orders", isLocal: false, default);
+            foreach (var action in actions)
+                attempts.Add(new(Port.Client, action, role, isWelcome && await MayCallAsync(node, action, grant!)));
+        }
+
+        return attempts;
+
+        static bool IsDenied(RawAnswer answer) => answer.Reason.StartsWith(PortRefusal.Denied, StringComparison.Ordinal);
+    }
+
+    private static byte[] EncodeSample(CommandKind kind, uint partition)
+    {
+        var get = RawClient.Encode(into => GetCommand.Encode(into, []));
+        var batch = RawClient.Encode(into => new BatchBuilder(into).Add(get));
+        var body = batch.AsMemory(CommandEnvelope.Size);
+        return kind switch
+        {
+            CommandKind.Batch => batch,
+            CommandKind.GroupBatch => RawClient.Encode(into => GroupBatchCommand.Encode(into, [(partition, body)])),
+            CommandKind.ReadTransaction => RawClient.Encode(into => ReadTransactionCommand.Encode(into, 0, 0, [(partition, body)])),
+            _ => [(byte)kind, .. get[1..]],
+        };
+    }
+
+    /// <summary>The call is cancelled in advance, so it has no effect.</summary>
+    private static async Task<bool> MayCallAsync(RaftKvNode node, string action, TokenGrant grant)
+    {
+        try
+        {
+            var reply = await node.Running.Clients.Directory.RunAsync(new(action, "orders"), grant, "", new(canceled: true));
+            return reply.Error != nameof(ClientAccessException);
+        }
+        catch (OperationCanceledException)
+        {
+            return true;
+        }
+    }
+
+    private static async Task<List<Attempt>> WalkRoutesAsync(RaftKvNode node, Dictionary<string, string> tokens)
+    {
+        var directory = Directory.CreateTempSubdirectory("raftkv-test-").FullName;
+        var file = new AdministratorToken(directory, NullLogger.Instance);
+        tokens = new(tokens) { ["file"] = File.ReadAllText(Path.Combine(directory, AdministratorToken.FileName)).Trim() };
         using var log = new AdministrationLog(NullLogger.Instance, TimeProvider.System) { Trail = node.Audit };
         var server = new RespServer(new ServerContext(node.Executor, node.DefaultKeys, node.Describe, NullLogger.Instance) { Administration = log });
         var view = new NodeView(node.Describe, node.DescribeReadiness, node.SkipEntryAsync, node.Tenants, node.Members, node.Groups, file,
@@ -143,34 +194,23 @@ public sealed class RoleTests
         };
         await using var app = ServerHost.Build(server, view, null, new IPEndPoint(IPAddress.Loopback, 0));
         var endpoints = ((IEndpointRouteBuilder)app).DataSources.SelectMany(d => d.Endpoints).OfType<RouteEndpoint>().ToList();
-        Assert.Equal(Routes.Values.SelectMany(r => r).Order(StringComparer.Ordinal),
-            endpoints.Select(e => e.Metadata.GetRequiredMetadata<RouteDescription>().Name).Order(StringComparer.Ordinal));
+        var attempts = new List<Attempt>();
         foreach (var endpoint in endpoints)
         {
             var name = endpoint.Metadata.GetRequiredMetadata<RouteDescription>().Name;
-            var access = Routes.Single(r => r.Value.Contains(name)).Key;
             foreach (var (role, token) in tokens)
             {
-                var isAllowed = access == RouteAccess.None || role switch
-                {
-                    "none" or "wrong" => false,
-                    "file" or "administrator" => true,
-                    "read-write" or "unnamed" => access is RouteAccess.ReadTenant or RouteAccess.WriteTenant
-                        || (access == RouteAccess.AnyToken && role != "unnamed"),
-                    "read-only" => access is RouteAccess.ReadTenant or RouteAccess.AnyToken,
-                    "metrics" => access is RouteAccess.Metrics or RouteAccess.AnyToken,
-                    _ => access == RouteAccess.AnyToken,
-                };
                 // Wrong tokens of earlier requests would count.
                 var guard = new AccessGuard(
                     file, node.Tenants, log, new LoginLimiter(TimeProvider.System), new TokenUses(stored: null));
                 var (isReached, status) = await SendAsync(guard, endpoint, token);
-                Assert.True(isReached == isAllowed, $"{name} with the role {role}: {status}");
+                attempts.Add(new(Port.Http, name, role, isReached));
                 Assert.True(isReached || status is StatusCodes.Status401Unauthorized or StatusCodes.Status403Forbidden, $"{name}: {status}");
             }
         }
 
         Directory.Delete(directory, recursive: true);
+        return attempts;
     }
 
     /// <summary>Passes a request through the guard alone. Returns whether it would reach its handler.</summary>
@@ -200,10 +240,9 @@ public sealed class RoleTests
         var (client, other) = (fixture.Connect(), fixture.Connect());
         other.Do("AUTH", "orders", writer);
         foreach (string[] command in new string[][] { ["SET", "a", "1"], ["SET", "b", "x", "EX", "1000"], ["LOCK.ACQUIRE", "l", "me", "60000"],
-            ["LEASE.GRANT", "e", "60000"], ["SELECT", "1"], ["SET", "a", "2"], ["SELECT", "5"], ["SET", "a", "3"] })
+            ["LEASE.GRANT", "e", "60000"], ["SELECT", "1"], ["SET", "a", "2"] })
         {
             var reply = other.Do(command);
-            // The first request for another database creates it, also that of a client that can only read. So those of the words below exist.
             while (reply.Length == 0)
             {
                 await Wait.PauseAsync();
@@ -251,4 +290,6 @@ public sealed class RoleTests
 
     private static Task<string> CreateAsync(RespFixture fixture, TokenRole role) =>
         fixture.Tenants.Parts.Tokens.CreateTokenAsync($"{role}", role, "orders", null, default);
+
+    private sealed record Attempt(Port Port, string Name, string Role, bool IsAllowed);
 }

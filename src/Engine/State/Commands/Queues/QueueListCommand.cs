@@ -28,9 +28,9 @@ public readonly ref struct QueueListCommand : ICommand<QueueListCommand>
 
     private bool IsExclusive { get; init; }
 
-    private ReadOnlySpan<byte> From { get; init; }
+    internal ReadOnlySpan<byte> From { get; private init; }
 
-    private ReadOnlySpan<byte> End { get; init; }
+    internal ReadOnlySpan<byte> End { get; private init; }
 
     /// <param name="now">The time of a query is that of the last entry, which can be long ago. The later of the two counts.</param>
     public static void Encode(PooledBuffer into, long now, ReadOnlySpan<byte> from, bool isExclusive, ReadOnlySpan<byte> end)

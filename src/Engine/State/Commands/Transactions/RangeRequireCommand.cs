@@ -68,6 +68,13 @@ public readonly ref struct RangeRequireCommand : ICommand<RangeRequireCommand>
 
     void ICommand<RangeRequireCommand>.Apply(CommandContext context)
     {
+        // An earlier version cannot read this entry.
+        if (Terms.SkipsSecrets && context.MayWrite && context.Level < LibraryKeys.Level)
+        {
+            context.Reply.Write(ResultStatus.Malformed);
+            return;
+        }
+
         context.Tracker.NoteRange(context.PartitionNumber, From, End);
         var start = context.Reply.Buffer.Length;
         context.Reply.Write(ResultStatus.Ok);
@@ -112,8 +119,11 @@ public readonly ref struct RangeRequireCommand : ICommand<RangeRequireCommand>
         while (context.Staged.TryListNextKey(UsersOf(context), key.Span, isExclusive, next, out listed) && HeldRange.IsBeforeEnd(next.Span, End))
         {
             key.Clear();
-            key.Write(next.Span);
+            var isSkipped = Terms.SkipsSecrets && LibraryKeys.IsSecret(next.Span);
+            key.Write(isSkipped ? LibraryKeys.SkipSecrets(next.Span) : next.Span);
             isExclusive = true;
+            if (isSkipped)
+                continue;
             if (Terms.HasCollections ? !listed.IsLock : listed.Kind == ValueKind.Bytes)
             {
                 if (!context.Keys.IsExpired(listed) || context.Holds.IsHidden(HeldKey.HashOf(context.PartitionNumber, key.Span)))

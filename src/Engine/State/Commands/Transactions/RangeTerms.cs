@@ -7,7 +7,12 @@ namespace RaftKv.Engine.State.Commands.Transactions;
 /// <param name="ListsValues">True if the listed differences have their values.</param>
 public readonly record struct RangeTerms(bool HasCollections, bool HasOneTag, bool ListsChanges, bool ListsValues)
 {
-    internal byte Flags => (byte)((HasCollections ? 1 : 0) | (HasOneTag ? 2 : 0) | (ListsChanges ? 4 : 0) | (ListsValues ? 8 : 0));
+    /// <summary>True if the keys that a read-only token cannot see do not count. Needs <see cref="LibraryKeys.Level"/>.</summary>
+    public bool SkipsSecrets { get; init; }
 
-    internal static RangeTerms Of(byte flags) => new((flags & 1) != 0, (flags & 2) != 0, (flags & 4) != 0, (flags & 8) != 0);
+    public byte Flags =>
+        (byte)((HasCollections ? 1 : 0) | (HasOneTag ? 2 : 0) | (ListsChanges ? 4 : 0) | (ListsValues ? 8 : 0) | (SkipsSecrets ? 16 : 0));
+
+    internal static RangeTerms Of(byte flags) =>
+        new((flags & 1) != 0, (flags & 2) != 0, (flags & 4) != 0, (flags & 8) != 0) { SkipsSecrets = (flags & 16) != 0 };
 }

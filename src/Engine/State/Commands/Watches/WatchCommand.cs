@@ -29,7 +29,10 @@ public static class WatchCommand
     /// <summary>Upper limit for the bytes of a page, unless one entry is longer.</summary>
     public const uint PageCeiling = 4 << 20;
 
-    private const int HeadBytes = 13, PrefixOffset = CommandEnvelope.Size + HeadBytes;
+    /// <summary>Bytes of the body before the prefix.</summary>
+    internal const int HeadBytes = 13;
+
+    private const int PrefixOffset = CommandEnvelope.Size + HeadBytes;
 
     public static void Encode(PooledBuffer into, ulong from, uint maxBytes, bool isWhole, ReadOnlySpan<byte> prefix)
     {
