@@ -60,6 +60,7 @@ internal static class HttpApi
             MetricsApi.Map(app, metrics);
         app.MapMethods("/v1/cluster", Methods,
             (HttpContext context) => HttpBody.WriteAsync(context, StatusCodes.Status200OK, HttpBody.Json, ClusterJson.Serialize(node.Describe())))
+            .WithMetadata(new RouteRights(RouteAccess.Administrator) { IsForDiagnosis = true })
             .WithMetadata(new RouteDescription("getCluster", "Returns nodes, groups and leaders, as this node sees them.",
                 typeof(ClusterDescription)));
         app.MapPost("/v1/groups/{id}/skip", (HttpContext context, string id) => SkipAsync(context, node, id))

@@ -58,20 +58,21 @@ internal sealed class SignIn
     /// <summary>Ends the check, and reads the catalogue if necessary. Returns <see cref="Grant"/>.</summary>
     /// <param name="stored">The tokens of the catalogue; null if there are none.</param>
     /// <param name="tenant">Tenant that the client wants to use; null for none.</param>
-    /// <param name="trustsReplica">True if this node's replica suffices while no leader is reachable, for a token that is still confirmed.</param>
+    /// <param name="proof">What must show that the token has not been removed.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <exception cref="UnavailableException">The meta group did not answer, so the token may be valid.</exception>
-    public async Task<TokenGrant?> CompleteAsync(TenantTokens? stored, string? tenant, bool trustsReplica, CancellationToken cancellationToken)
+    public async Task<TokenGrant?> CompleteAsync(TenantTokens? stored, string? tenant, TokenProof proof, CancellationToken cancellationToken)
     {
         if (Grant is not null || IsRefused || stored is null)
             return Complete(null);
         var text = Encoding.UTF8.GetString(Token);
-        var isLeaderless = trustsReplica && !stored.IsLeaderReachable;
-        var found = isLeaderless || IsLimited ? await FindAsync(isLocal: true).ConfigureAwait(false) : null;
+        var trustsReplica = proof == TokenProof.Replica || (proof == TokenProof.Confirmation && !stored.IsLeaderReachable);
+        var found = trustsReplica || IsLimited ? await FindAsync(isLocal: true).ConfigureAwait(false) : null;
         if (found is null && IsLimited)
             return null;
-        if (found is null || !isLeaderless || !stored.Confirmations.IsConfirmed(found))
-            found = await FindAsync(isLocal: false).ConfigureAwait(false);
+        if (found is not null && trustsReplica && (proof == TokenProof.Replica || stored.Confirmations.IsConfirmed(found)))
+            return Complete(found);
+        found = await FindAsync(isLocal: false).ConfigureAwait(false);
         // The answer can be older than a confirmation may be.
         if (found is not null && !stored.Confirmations.IsConfirmed(found))
             throw new UnavailableException(UnavailableCause.NoLeader, $"The token cannot be checked now: {TokenConfirmations.Missing}.");

@@ -14,7 +14,7 @@ namespace RaftKv.Hosting.Ports;
 /// Invariant: no use outlives the confirmation of its token by more than one check, whatever the catalogue does (TokenConfirmationTests).
 /// Invariant: an election ends no use (TokenConfirmationTests).
 /// </remarks>
-internal sealed class TokenUses : PeriodicCheck
+internal sealed partial class TokenUses : PeriodicCheck
 {
     /// <inheritdoc cref="TokenConfirmations.Missing"/>
     public const string Unconfirmed = TokenConfirmations.Missing;
@@ -32,7 +32,7 @@ internal sealed class TokenUses : PeriodicCheck
     /// <param name="stored">The tokens of the catalogue; null if the port has none.</param>
     /// <param name="configured">The port's own tokens; null if it has none.</param>
     /// <param name="catalogue">Returns a number that changes with this node's replica of the catalogue; null to renew at each check.</param>
-    /// <param name="logger">Gets defects.</param>
+    /// <param name="logger">Gets defects, and the number of uses that have lost their confirmation.</param>
     public TokenUses(TenantTokens? stored, AdministratorToken? configured = null, Func<ulong>? catalogue = null, ILogger? logger = null)
         : base(TimeSpan.FromSeconds(1), logger ?? NullLogger.Instance)
     {
@@ -90,14 +90,22 @@ internal sealed class TokenUses : PeriodicCheck
     /// <summary>Ends the uses of tokens that have expired, are no longer in the node's settings, or have lost their confirmation.</summary>
     private void EndLapsed()
     {
+        var unconfirmed = 0;
         foreach (var (use, _) in _uses)
         {
             if (use.IsStored ? _stored?.HasExpired(use.Grant) is true : _configured?.IsValid(use.Grant) is false)
+            {
                 use.End();
+            }
             else if (!use.IsConfirmed)
+            {
                 use.EndUnconfirmed();
+                unconfirmed++;
+            }
         }
 
+        if (unconfirmed > 0)
+            LogUnconfirmed(Logger, unconfirmed);
         Confirmations?.ForgetExpired();
     }
 
@@ -127,6 +135,11 @@ internal sealed class TokenUses : PeriodicCheck
 
         _checked = isAnswered ? version : null;
     }
+
+    [LoggerMessage(54, LogLevel.Warning,
+        "ended {count} connections and requests, because group 0 has not confirmed their access tokens lately; it had no leader, or this node "
+        + "was cut off or paused")]
+    private static partial void LogUnconfirmed(ILogger logger, int count);
 
     /// <summary>One connection or request.</summary>
     internal sealed class Use(TokenUses all, TokenGrant grant, Action end, Action endUnconfirmed) : IDisposable

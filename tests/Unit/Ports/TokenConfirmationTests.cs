@@ -40,7 +40,7 @@ public sealed class TokenConfirmationTests
         using var stream = await IdleUse.OpenAsync(home.Node, token);
         // This confirmation ends between two checks, so a request notices its end first.
         await PassAsync(7.5);
-        await SignInAsync(home.Node, token, Default, trustsReplica: false);
+        await SignInAsync(home.Node, token, Default, TokenProof.Leader);
         home.CutOff();
         var cutAt = home.Node.Runtime.Now;
         await Wait.UntilAsync(() => other.Runtime.Meta.IsLeaderReachable);
@@ -66,17 +66,17 @@ public sealed class TokenConfirmationTests
         var node = cluster.Nodes[0].Node;
         var used = await node.Tenants.Parts.Tokens.CreateTokenAsync("used", TokenRole.Metrics, null, null, default);
         var unused = await node.Tenants.Parts.Tokens.CreateTokenAsync("unused", TokenRole.Metrics, null, null, default);
-        await SignInAsync(node, used, null, trustsReplica: true);
+        await SignInAsync(node, used, null, TokenProof.Confirmation);
         await PassAsync(1);
         cluster.Nodes[0].CutOff();
         await PassAsync(10);
-        Assert.Equal("used", (await SignInAsync(node, used, null, trustsReplica: true))?.Name);
-        await Assert.ThrowsAsync<UnavailableException>(() => SignInAsync(node, unused, null, trustsReplica: true));
-        await Assert.ThrowsAsync<UnavailableException>(() => SignInAsync(node, used, null, trustsReplica: false));
+        Assert.Equal("used", (await SignInAsync(node, used, null, TokenProof.Confirmation))?.Name);
+        await Assert.ThrowsAsync<UnavailableException>(() => SignInAsync(node, unused, null, TokenProof.Confirmation));
+        await Assert.ThrowsAsync<UnavailableException>(() => SignInAsync(node, used, null, TokenProof.Leader));
         // These sign-ins do not prolong the confirmation.
-        Assert.NotNull(await SignInAsync(node, used, null, trustsReplica: true));
+        Assert.NotNull(await SignInAsync(node, used, null, TokenProof.Confirmation));
         await PassAsync(8);
-        await Assert.ThrowsAsync<UnavailableException>(() => SignInAsync(node, used, null, trustsReplica: true));
+        await Assert.ThrowsAsync<UnavailableException>(() => SignInAsync(node, used, null, TokenProof.Confirmation));
     }
 
     [Theory]
@@ -163,7 +163,8 @@ public sealed class TokenConfirmationTests
         Assert.Equal((false, 1), (use.IsConfirmed, uses.Count));
 
         executor.Hold = true;
-        var signingIn = new SignIn(new(Ambient.Time), null, null, Encoding.UTF8.GetBytes(token)).CompleteAsync(tokens, null, false, default);
+        var signingIn = new SignIn(new(Ambient.Time), null, null, Encoding.UTF8.GetBytes(token))
+            .CompleteAsync(tokens, null, TokenProof.Leader, default);
         executor.Now += 28 * Second;
         executor.CompleteHeld();
         await Assert.ThrowsAsync<UnavailableException>(() => signingIn);
@@ -171,9 +172,9 @@ public sealed class TokenConfirmationTests
 
     private static Task PassAsync(double seconds) => Wait.SimulatedAsync(TimeSpan.FromSeconds(seconds), default);
 
-    private static Task<TokenGrant?> SignInAsync(RaftKvNode node, string token, string? tenant, bool trustsReplica) =>
+    private static Task<TokenGrant?> SignInAsync(RaftKvNode node, string token, string? tenant, TokenProof proof) =>
         new SignIn(node.Parts.Logins, null, IPAddress.Loopback, Encoding.UTF8.GetBytes(token))
-            .CompleteAsync(node.Tenants.Parts.Tokens, tenant, trustsReplica, default);
+            .CompleteAsync(node.Tenants.Parts.Tokens, tenant, proof, default);
 
     /// <summary>A stream of the Redis or HTTP port, which sends no requests.</summary>
     private sealed class IdleUse(TokenUses uses) : IDisposable
@@ -186,7 +187,7 @@ public sealed class TokenConfirmationTests
         {
             var uses = RespServerBuilder.CreateTokenUses(node, null, NullLogger.Instance);
             var stream = new IdleUse(uses);
-            uses.Begin((await SignInAsync(node, token, Default, trustsReplica: false))!, () => stream.End = Ended, () => stream.End = Unconfirmed);
+            uses.Begin((await SignInAsync(node, token, Default, TokenProof.Leader))!, () => stream.End = Ended, () => stream.End = Unconfirmed);
             await uses.StartAsync(default);
             return stream;
         }

@@ -9,6 +9,24 @@ namespace RaftKv.Tests.Unit.Rules;
 // The removal of tokens in a cluster.
 public sealed partial class RuleTableTests
 {
+    [Fact]
+    public async Task A_node_without_its_peers_shows_its_state_to_tokens_that_it_has_never_confirmed_and_nothing_else()
+    {
+        var node = await Cluster.StartAsync(3, o => o.RequestTimeout = TimeSpan.FromSeconds(5));
+        await Cluster.CreateTenantAsync(Shop);
+        var tokens = node.Node.Tenants.Parts.Tokens;
+        var root = await tokens.CreateTokenAsync("root", TokenRole.Administrator, null, null, default);
+        await RuleCluster.RepeatAsync(async () => (await tokens.FindTokenAsync(root, null, isLocal: true, default))?.Name ?? "", until: "root");
+        await Task.WhenAll(Cluster.Nodes.Skip(1).Select(other => other.StopAsync()));
+        await Wait.UntilAsync(() => !node.Node.Runtime.Meta.IsLeaderReachable);
+
+        using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false });
+        http.DefaultRequestHeaders.Authorization = new("Bearer", root);
+        string[] paths = ["metrics", "v1/cluster", "v1/access", $"v1/tenants/{Shop}/keys/k?consistency=stale", "v1/failovers"];
+        var answers = await Task.WhenAll(paths.Select(path => http.GetAsync($"http://{node.Endpoints.Http}/{path}")));
+        Assert.Equal([200, 200, 200, 503, 503], answers.Select(answer => (int)answer.StatusCode));
+    }
+
     [SkippableFact]
     public async Task A_removal_has_ended_the_token_at_each_node_that_it_does_not_name()
     {

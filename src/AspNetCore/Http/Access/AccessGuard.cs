@@ -54,12 +54,12 @@ internal sealed class AccessGuard(
         // Only the routes of a tenant are in the path of the cookie.
         if (signIn is null && tenant is not null && TenantCookie.TokenOf(context) is { } cookie)
             signIn = new SignIn(logins, null, context.Connection.RemoteIpAddress, Encoding.UTF8.GetBytes(cookie));
+        var isForDiagnosis = context.GetEndpoint()?.Metadata.GetMetadata<RouteRights>() is { IsForDiagnosis: true };
         TokenGrant? grant;
         try
         {
-            // Metrics and the state of the cluster matter most while there is no leader to ask.
-            var isForStatus = tenant is null && HttpMethods.IsGet(context.Request.Method);
-            grant = signIn is null ? null : await signIn.CompleteAsync(tenants?.Parts.Tokens, tenant, isForStatus, context.RequestAborted);
+            var proof = isForDiagnosis ? TokenProof.Replica : TokenProof.Leader;
+            grant = signIn is null ? null : await signIn.CompleteAsync(tenants?.Parts.Tokens, tenant, proof, context.RequestAborted);
             if (grant is { Tenant: { } own } && own == tenant)
                 await RequestTenant.AdmitAsync(context, tenants!, grant);
         }
@@ -89,7 +89,7 @@ internal sealed class AccessGuard(
         var request = next(context);
         if (request.IsCompletedSuccessfully)
             return;
-        using (uses.Begin(grant, context.Abort))
+        using (isForDiagnosis ? null : uses.Begin(grant, context.Abort))
             await request;
     }
 

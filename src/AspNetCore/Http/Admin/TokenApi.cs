@@ -19,7 +19,7 @@ internal static class TokenApi
     {
         app.MapGet("/v1/access", (HttpContext context) =>
             HttpBody.WriteAsync(context, StatusCodes.Status200OK, HttpBody.Json, ClusterJson.Serialize(Describe(AccessGuard.GrantOf(context)))))
-            .WithMetadata(new RouteRights(RouteAccess.AnyToken),
+            .WithMetadata(new RouteRights(RouteAccess.AnyToken) { IsForDiagnosis = true },
                 new RouteDescription("getAccess", "Returns the rights of the token in the request.", typeof(AccessDescription)));
         app.MapGet("/v1/tokens", (HttpContext context) => ApiResponse.WriteAsync(context, async () =>
             ApiResponse.Ok((await tenants.Parts.Tokens.ListTokensAsync(context.RequestAborted)).ToList())))

@@ -30,6 +30,9 @@ internal enum RouteAccess
 /// </summary>
 internal sealed record RouteRights(RouteAccess Access)
 {
+    /// <summary>True for a route that shows no keys and explains an outage. This node's replica of the catalogue then decides on a token.</summary>
+    public bool IsForDiagnosis { get; init; }
+
     /// <summary>True for the paths that load balancers and supervisors use without a token.</summary>
     public static bool IsPublic(PathString path) => path == "/healthz" || path == "/readyz" || path == "/servingz";
 

@@ -202,7 +202,7 @@ internal sealed class PortConnection(ClientPort port, IFrameChannel channel, str
         try
         {
             using var limit = new TimeLimit(SignInWait, port.Clock);
-            grant = await signIn.CompleteAsync(port.Tenants.Tokens, hello.Tenant, trustsReplica: true, limit.Token).ConfigureAwait(false);
+            grant = await signIn.CompleteAsync(port.Tenants.Tokens, hello.Tenant, TokenProof.Confirmation, limit.Token).ConfigureAwait(false);
         }
         catch (OperationCanceledException)
         {

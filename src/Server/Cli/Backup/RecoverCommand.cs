@@ -96,6 +96,7 @@ internal static class RecoverCommand
                 + "greatest entries:",
             [.. report.Held.Select(end => $"group {end.Group}: term {end.Term}, entry {end.Index}")]);
         output.WriteLine("Writes that did not reach this directory are lost. That includes changes of tenants and access tokens.");
+        output.WriteLine("So a removed access token can be valid again; check 'raftkv token list'.");
         if (report.Lost.Count > 0)
             output.WriteLine($"{node} has no data of {(report.Lost.Count == 1 ? "group" : "groups")} "
                 + $"{string.Join(", ", report.Lost)}: all keys there are lost, and the "
