@@ -14,7 +14,9 @@ namespace RaftKv.Consensus.Tenants;
 /// It reads the existing databases first. A database that is missing after that was missing during the read, so its part of the batch runs on
 /// an empty state. If one exists, the transaction begins again.
 /// </remarks>
+#pragma warning disable CA1001 // the end of the operation returns its buffer
 internal sealed class PartlyEmptyRead(Operation caller, IOperationExecutor executor) : Operation
+#pragma warning restore CA1001
 {
     private readonly PooledBuffer _emptyBatch = new();
     private readonly Queue<ReaderDatabase> _unconfirmed = [];

@@ -33,7 +33,7 @@ internal static class TokenCommand
         Console.Out.WriteLine(done);
         if (nodes is not null)
         {
-            await Console.Error.WriteLineAsync($"raftkv: warning: not confirmed by {Terminal.Printable(nodes)}. Clients can keep their access there "
+            Console.Error.WriteLine($"raftkv: warning: not confirmed by {Terminal.Printable(nodes)}. Clients can keep their access there "
                 + "for up to 30 s; longer if the election timeout exceeds 5 s, or at a node before version 0.7 that is cut off");
         }
 
