@@ -35,6 +35,9 @@ public sealed partial class PrintableLogTests
     [InlineData("Redis", "an unknown tenant")]
     [InlineData("HTTP", "GET /v1/tenants/{name}/keys")]
     [InlineData("removal", "404 unknown-token")]
+    [InlineData("own removal", "not sufficient for DELETE /v1/tokens/(token)")]
+    [InlineData("revocation", "DELETE /v1/tenants/(token)/tokens: 404")]
+    [InlineData("creation", "\"(token)\"}: 400")]
     [InlineData("import", "/import: 40")]
     public async Task A_token_in_the_place_of_a_name_and_a_refused_value_reach_no_log(string request, string logged)
     {
@@ -44,16 +47,19 @@ public sealed partial class PrintableLogTests
         var secret = await cluster.CreateTenantAsync("shop");
         using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false })
         {
-            DefaultRequestHeaders = { { "Authorization", $"Bearer {RuleCluster.AdministratorToken}" } },
+            DefaultRequestHeaders = { { "Authorization", $"Bearer {(request == "own removal" ? secret : RuleCluster.AdministratorToken)}" } },
         };
         using var lines = new StringContent($$$"""
             {"kind":"index","key":"m/","name":"email","unique":true,"fields":[{"path":["email"],"kind":0,"anyCase":false,"omitted":null}]}
             {"key":"m/1","value":{"email":"{{{secret}}}"}}
             {"key":"m/2","value":{"email":"{{{secret}}}"}}
             """);
+        using var creation = new StringContent($$"""{"name":"a","role":"metrics","token":"{{secret}}"}""", null, "application/json");
         await (request switch
         {
-            "removal" => http.DeleteAsync(new Uri($"http://{node.Endpoints.Http}/v1/tokens/{secret}")),
+            "revocation" => http.DeleteAsync(new Uri($"http://{node.Endpoints.Http}/v1/tenants/{secret}/tokens")),
+            "creation" => http.PostAsync(new Uri($"http://{node.Endpoints.Http}/v1/tokens"), creation),
+            "removal" or "own removal" => http.DeleteAsync(new Uri($"http://{node.Endpoints.Http}/v1/tokens/{secret}")),
             "import" => http.PostAsync(new Uri($"http://{node.Endpoints.Http}/v1/tenants/shop/import"), lines),
             _ => (Task)node.Connect(request == "Redis" ? Way.Redis : Way.Http, secret, "shop").GetAsync("k"),
         });

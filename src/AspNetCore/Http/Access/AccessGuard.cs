@@ -99,7 +99,7 @@ internal sealed class AccessGuard(
 
     private Task RefuseAsync(HttpContext context, RouteAccess access, TokenGrant? grant)
     {
-        var (tenant, request) = (TenantOf(context, access), $"{context.Request.Method} {context.Request.Path}");
+        var (tenant, request) = (TenantOf(context, access), ActionLog.RequestOf(context));
         // A tenant's token at another tenant tells nothing about its role.
         if (grant is not null && (tenant is null || grant.AdmitsTo(tenant) || !TokenRoles.NeedsTenant(grant.Role)))
         {
@@ -130,7 +130,7 @@ internal sealed class AccessGuard(
 
     private Task RefuseExpiredAsync(HttpContext context, TokenGrant expired)
     {
-        log.AddRefusal(ActionLog.AddressOf(context), $"{context.Request.Method} {context.Request.Path}", expired.Name, expired.DescribeEnd());
+        log.AddRefusal(ActionLog.AddressOf(context), ActionLog.RequestOf(context), expired.Name, expired.DescribeEnd());
         context.Response.Headers.WWWAuthenticate = InvalidToken;
         return TokenHeader.RefuseAsync(context, $"{expired.DescribeEnd()}; create another one with 'raftkv token create'");
     }

@@ -1,5 +1,7 @@
 using System.Text;
+using System.Text.RegularExpressions;
 using RaftKv.Hosting.Audit;
+using RaftKv.Hosting.Tenants;
 using RaftKv.Redis.Audit;
 
 namespace RaftKv.AspNetCore.Http;
@@ -9,7 +11,7 @@ namespace RaftKv.AspNetCore.Http;
 /// are not logged.
 /// </summary>
 /// <remarks>Invariant: of a refusal only the code is logged, because its sentence can quote a value (<c>PrintableLogTests</c>).</remarks>
-internal sealed class ActionLog(AdministrationLog log)
+internal sealed partial class ActionLog(AdministrationLog log)
 {
     private const int MaxCharacters = 500;
 
@@ -42,7 +44,7 @@ internal sealed class ActionLog(AdministrationLog log)
         if (isOfTenant && !RequestNotes.IsPartlyDone(context)
             && context.Response.StatusCode is >= StatusCodes.Status400BadRequest and < StatusCodes.Status499ClientClosedRequest)
             return;
-        var body = RequestNotes.FindBody(context) is { } kept ? $" {Encoding.UTF8.GetString(kept)}" : "";
+        var body = RequestNotes.FindBody(context) is { } kept ? $" {HideTokens(Encoding.UTF8.GetString(kept))}" : "";
         var problem = RequestNotes.FindProblem(context) is { } code ? $" {Problem.NameOf(code)}" : "";
         var action = Describe(hasSucceeded: problem.Length == 0) + body;
         var result = context.RequestAborted.IsCancellationRequested ? "the client disconnected before the end"
@@ -54,15 +56,26 @@ internal sealed class ActionLog(AdministrationLog log)
 
         AuditAction? Begin() => log.Trail?.Begin(who, AddressOf(context), NameOf(endpoint), Describe(hasSucceeded: false));
 
-        // An operator may give the token itself in the place of its name.
-        string Describe(bool hasSucceeded) => NameOf(endpoint) == "removeToken" && !hasSucceeded ? RouteOf(context)
-            : $"{request.Method} {request.Path}{request.QueryString}";
+        // A token that an operator has chosen has no known form, and its likeliest wrong place is the name of a token.
+        string Describe(bool hasSucceeded) => hasSucceeded ? $"{request.Method} {request.Path}{HideTokens($"{request.QueryString}")}"
+            : NameOf(endpoint) == "removeToken" ? RouteOf(context)
+            : RequestOf(context) + HideTokens($"{request.QueryString}");
     }
 
-    /// <summary>Returns the method and the pattern of a request's route. The path itself can contain a token in the place of a name.</summary>
+    /// <summary>Returns the method and the pattern of a request's route, for a request whose path may have a token of any form.</summary>
     public static string RouteOf(HttpContext context) =>
         $"{context.Request.Method} {(context.GetEndpoint() as RouteEndpoint)?.RoutePattern.RawText ?? "an unknown path"}";
 
+    /// <summary>Returns the method and the path of a request that has not succeeded. A token can stand in the place of any name.</summary>
+    public static string RequestOf(HttpContext context) => $"{context.Request.Method} {HideTokens($"{context.Request.Path}")}";
+
     public static string AddressOf(HttpContext context) =>
         new System.Net.IPEndPoint(context.Connection.RemoteIpAddress ?? System.Net.IPAddress.None, context.Connection.RemotePort).ToString();
+
+    /// <summary>Replaces each word that has the form of a token of the cluster.</summary>
+    private static string HideTokens(string text) =>
+        Word().Replace(text, static word => TenantTokens.HasGeneratedForm(Encoding.ASCII.GetBytes(word.Value)) ? "(token)" : word.Value);
+
+    [GeneratedRegex("[A-Za-z0-9_-]+")]
+    private static partial Regex Word();
 }
