@@ -170,7 +170,7 @@ internal sealed class ScanCursors(ulong first, int maxCursors = 4096, long maxBy
 }
 
 /// <summary>Position at which a SCAN or an HSCAN continues.</summary>
-/// <param name="Tenant">The tenant, as in <see cref="RespSession.ChannelScope"/>.</param>
+/// <param name="Tenant">The tenant, as in <see cref="RespSession.CacheScope"/>.</param>
 /// <param name="Index">Where the partition lies among the tenant's keys. SCAN defines the format.</param>
 /// <param name="Key">Last key of the previous page; empty for the beginning of the partition.</param>
 internal sealed record ScanPlace(string Tenant, int Database, uint Partition, int Index, byte[] Key)

@@ -9,15 +9,14 @@ namespace RaftKv.Redis.Scripts;
 /// <remarks>
 /// Each load and each flush has a time, which is later than all times that its node has seen. A script exists if its latest load is later than its
 /// tenant's latest flush. So nodes can learn of these changes in any order, and any number of times.
-/// Clients with a read-only token add scripts to a scope and to caches of their own. All clients of a tenant find the scripts of both scopes.
+/// Clients with a read-only token add scripts to a scope and to caches of their own. They also find the scripts of their tenant's writers.
 /// Invariant: a reader's script displaces only readers' scripts (ReaderTests).
 /// Invariant: only a loaded script displaces a loaded script (LoadedScriptTests).
 /// Invariant: a node that knows of a flush accepts no script that was loaded before it (LoadedScriptTests).
 /// </remarks>
 internal sealed class KnownScripts
 {
-    /// <summary>Ends the scope of a tenant's readers. A tenant's own scope ends with its id.</summary>
-    private const string ReadersSuffix = ":r";
+    private const string ReadersSuffix = RespSession.ReadersSuffix;
 
     private readonly Lock _gate = new();
     private readonly ScriptCache _loaded, _compiled, _loadedByReaders, _compiledForReaders;
@@ -34,9 +33,6 @@ internal sealed class KnownScripts
         _compiledForReaders = new(memory, _loaded, _compiled, _loadedByReaders);
     }
 
-    /// <summary>Returns the scope to which a client adds its scripts.</summary>
-    public static string ScopeOf(RespSession session) => session.IsReader ? session.ChannelScope + ReadersSuffix : session.ChannelScope;
-
     public ScriptCache CompiledOf(string scope) => IsOfReaders(scope) ? _compiledForReaders : _compiled;
 
     /// <summary>Returns the compiled code of a script, or else its source. Null if the script is unknown.</summary>
@@ -44,7 +40,7 @@ internal sealed class KnownScripts
     {
         // Both searches count as a use.
         var loaded = FindLoaded(scope, sha);
-        return CompiledOf(scope).Find(scope, sha) ?? CompiledOf(OtherScopeOf(scope)).Find(OtherScopeOf(scope), sha) ?? loaded;
+        return CompiledOf(scope).Find(scope, sha) ?? _compiled.Find(TenantOf(scope), sha) ?? loaded;
     }
 
     /// <summary>Returns the latest load of a script, or the latest flush for an empty SHA-1. Null if there is none.</summary>
@@ -138,8 +134,7 @@ internal sealed class KnownScripts
 
     private ScriptCache LoadedOf(string scope) => IsOfReaders(scope) ? _loadedByReaders : _loaded;
 
-    private ScriptCache.Entry? FindLoaded(string scope, string sha) =>
-        LoadedOf(scope).Find(scope, sha) ?? LoadedOf(OtherScopeOf(scope)).Find(OtherScopeOf(scope), sha);
+    private ScriptCache.Entry? FindLoaded(string scope, string sha) => LoadedOf(scope).Find(scope, sha) ?? _loaded.Find(TenantOf(scope), sha);
 
     private void Flush(string scope, long time)
     {

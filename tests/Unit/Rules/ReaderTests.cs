@@ -236,12 +236,26 @@ public sealed class ReaderTests : IAsyncLifetime
             last = await LoadAsync(reader, $"return #'{i}{new string('x', 100_000)}'");
         const string Evaluated = "7f923f79fe76194c868d7e1d0820de36700eb649";
         string[] exists = ["SCRIPT", "EXISTS", loaded, Evaluated, first, last];
-        Assert.Equal("*4\r\n:1\r\n:1\r\n:0\r\n:1\r\n", await writer.DoAsync(exists));
+        Assert.Equal("*4\r\n:1\r\n:1\r\n:0\r\n:1\r\n", await reader.DoAsync(exists));
+        Assert.Equal("*4\r\n:1\r\n:1\r\n:0\r\n:0\r\n", await writer.DoAsync(exists));
         Assert.Equal(":1\r\n", await reader.DoAsync("EVALSHA", loaded, "0"));
         await writer.DoAsync("SCRIPT", "FLUSH");
         Assert.Equal("*4\r\n:0\r\n:0\r\n:0\r\n:0\r\n", await reader.DoAsync(exists));
 
         static async Task<string> LoadAsync(Connection client, string source) => (await client.DoAsync("SCRIPT", "LOAD", source)).Split("\r\n")[1];
+    }
+
+    [Fact]
+    public async Task The_abandoned_scans_of_a_reader_end_no_scan_of_a_writer()
+    {
+        await StartAsync("shop", 1);
+        var (reader, writer) = (await ConnectAsync(_reader), await ConnectAsync(_writer));
+        var prefixes = Enumerable.Range(0, 4300).Select(i => $"k{i:D5}").ToList();
+        await writer.DoAsync(["MSET", .. prefixes.SelectMany(prefix => new[] { $"{prefix}a", "v", $"{prefix}b", "v" })]);
+        var cursor = (await writer.DoAsync("SCAN", "0", "MATCH", "k*", "COUNT", "1")).Split("\r\n")[2];
+        foreach (var prefix in prefixes.Skip(1))
+            Assert.NotEqual("0", (await reader.DoAsync("SCAN", "0", "MATCH", $"{prefix}*", "COUNT", "1")).Split("\r\n")[2]);
+        Assert.Contains("k00000b", await writer.DoAsync("SCAN", cursor, "MATCH", "k*", "COUNT", "1"), StringComparison.Ordinal);
     }
 
     [Fact]

@@ -155,7 +155,11 @@ internal struct CommandReview(PortOperation operation, TenantMap map, TokenGrant
             // A reader has not seen the secret keys of its range, so it cannot expect them.
             if (kind == CommandKind.RangeRequire && grant.Role == TokenRole.ReadOnly && port.Runtime.FeatureLevel >= LibraryKeys.Level
                 && RangeRequireCommand.TryRead(body, out var range))
+            {
                 command[start] = (range.Terms with { SkipsSecrets = true }).Flags;
+                CommandEnvelope.RequireLevel(operation.Command.WritableSpan, LibraryKeys.Level);
+            }
+
             if (Refusal is null && QueueOperands.FindAuditedAction(kind, body) is not null)
                 Refusal = NotForClients;
         }
