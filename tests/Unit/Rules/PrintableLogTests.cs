@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Text.RegularExpressions;
 using Microsoft.Extensions.Logging;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Node;
 using RaftKv.Redis.Audit;
 using RaftKv.Tests.Harness;
@@ -45,6 +46,8 @@ public sealed partial class PrintableLogTests
         using var application = new Recorder();
         var node = await cluster.StartAsync(loggers: application);
         var secret = await cluster.CreateTenantAsync("shop");
+        if (request == "own removal")
+            secret = await cluster.Tenants.Parts.Tokens.CreateTokenAsync("app", TokenRole.ReadWrite, "shop", null, default);
         using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false })
         {
             DefaultRequestHeaders = { { "Authorization", $"Bearer {(request == "own removal" ? secret : RuleCluster.AdministratorToken)}" } },
