@@ -94,7 +94,8 @@ internal sealed class MappedNode
         var view = NodeView.Of(_node, rule.Administrators);
         var app = new ApplicationBuilder(services);
         var budget = DescriptorBudget.OfProcess() with { HttpConnections = _node.Options.HttpConnections };
-        var admission = RequestAdmission.ForApplication(budget.MaxMappedRequests, loggers.CreateLogger(LogCategories.Clients), GuardedTime.Instance);
+        var admission = RequestAdmission.ForApplication(
+            budget.MaxMappedRequests, new HeadMemory(budget.MemoryBytes), loggers.CreateLogger(LogCategories.Clients), GuardedTime.Instance);
         HttpApi.UseMiddleware(app, view, log, browsers: null, StartTokenGuard(rule, log, loggers), admission.RunAsync);
         return app.UseEndpoints(routes => HttpApi.MapRoutes(routes, view, log)).Build();
     }

@@ -9,8 +9,9 @@ namespace RaftKv.Hosting.Ports;
 /// enters for an owner. One owner can have all places. When none is free, a client takes a place from the owner that has the most. Thread-safe.
 /// </summary>
 /// <remarks>
-/// Invariant: a new connection is always accepted, because the oldest stranger gives way, and owners cannot fill the spare connections.
-/// Invariant: a client is refused only if no owner has two places more than its own.
+/// Invariant: a new connection is accepted after at most <see cref="MaxGrace"/>, because the oldest stranger gives way at that age, and
+/// owners cannot fill the spare connections.
+/// Invariant: a client is refused only if no owner has two places more than its own. The administrators' reserve does not count.
 /// Invariant: an owner loses a place only while none is free, and only to an owner with fewer or to the administrators' reserve.
 /// <c>ClientAdmissionTests</c> checks all three.
 /// </remarks>
@@ -18,7 +19,7 @@ namespace RaftKv.Hosting.Ports;
 /// <param name="limit">Number of places for owners.</param>
 /// <param name="spare">Connections beyond the limit. A quarter of them is the administrators' reserve, and strangers have the rest.</param>
 /// <param name="logger">Gets a warning each minute while the limit is reached.</param>
-/// <param name="clock">Times these warnings.</param>
+/// <param name="clock">Times these warnings, and the age of strangers.</param>
 internal sealed partial class ClientAdmission(string kind, int limit, int spare, ILogger logger, TimeProvider clock)
 {
     /// <summary>The owner of all administrators' connections. No tenant can have this name.</summary>
@@ -37,6 +38,12 @@ internal sealed partial class ClientAdmission(string kind, int limit, int spare,
 
     private static readonly TimeSpan LogInterval = TimeSpan.FromMinutes(1);
 
+    /// <summary>Range of the age below which a stranger does not give way.</summary>
+    private static readonly TimeSpan MaxGrace = TimeSpan.FromMilliseconds(250), MinGrace = TimeSpan.FromMilliseconds(10);
+
+    /// <summary>Strangers that have to give way below this age, and at shorter intervals, are a flood.</summary>
+    private static readonly TimeSpan FloodTime = TimeSpan.FromSeconds(1);
+
     private readonly Lock _gate = new();
 
     // Each list begins with its oldest connection. A connection that was told to close is in none.
@@ -48,6 +55,11 @@ internal sealed partial class ClientAdmission(string kind, int limit, int spare,
     private int _open, _entered;
     private long _refused, _displaced;
     private DateTimeOffset _nextReport;
+    private TimeSpan _grace = MaxGrace;
+    private long _floodedAt;
+
+    // Completes when a place leaves its list; null while no new connection waits.
+    private TaskCompletionSource? _changed;
 
     public int Limit => limit;
 
@@ -61,34 +73,58 @@ internal sealed partial class ClientAdmission(string kind, int limit, int spare,
 
     private int Reserve => spare / 4;
 
+    private bool IsFull => (long)_entered + _strangers.Count >= (long)limit + spare;
+
     /// <summary>Returns the owner for which a client with a valid token counts.</summary>
     public static string OwnerOf(TokenGrant grant) => grant.IsAdministrator ? Administrators : grant.Tenant ?? Monitors;
 
-    /// <summary>Counts a new connection as a stranger, until the returned place is disposed.</summary>
+    /// <summary>Counts a new connection as a stranger, until the returned place is disposed. At a full port, any stranger gives way.</summary>
     /// <param name="close">Ends the connection. Any thread can call it, also after the end.</param>
     public Place Accept(Action close)
     {
         var place = new Place(this, close);
         Place? oldest;
         lock (_gate)
-        {
-            oldest = (long)_entered + _strangers.Count >= (long)limit + spare ? TakeOldestStranger() : null;
-            _strangers.AddLast(place.Node);
-            _open++;
-        }
-
+            oldest = AddStranger(place, IsFull);
         oldest?.Close();
         return place;
     }
 
-    /// <summary>Closes the oldest stranger's connection. False if there is none.</summary>
-    public bool TryCloseStranger()
+    /// <summary>
+    /// Like <see cref="Accept"/>, but waits while the stranger that would give way has had no time to sign in. The listener accepts nothing
+    /// meanwhile, so that the kernel's backlog holds a burst.
+    /// </summary>
+    /// <param name="close">Ends the connection.</param>
+    /// <param name="lacksDescriptors">True if a stranger must give way also below the limit. Without one, the result is null.</param>
+    public async ValueTask<Place?> AcceptAsync(Action close, bool lacksDescriptors = false)
     {
+        var place = new Place(this, close);
         Place? oldest;
-        lock (_gate)
-            oldest = TakeOldestStranger();
+        while (true)
+        {
+            Task changed;
+            TimeSpan left;
+            lock (_gate)
+            {
+                if (lacksDescriptors && _strangers.Count == 0)
+                    return null;
+                var needsRoom = lacksDescriptors || IsFull;
+                left = needsRoom ? UseGrace() : TimeSpan.Zero;
+                if (left <= TimeSpan.Zero)
+                {
+                    oldest = AddStranger(place, needsRoom);
+                    break;
+                }
+
+                changed = (_changed ??= new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
+            }
+
+            // Timers count whole milliseconds.
+            await changed.WaitAsync(left + TimeSpan.FromMilliseconds(1), clock).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+
         oldest?.Close();
-        return oldest is not null;
+        return place;
     }
 
     private static Place ChooseToClose(LinkedList<Place> places)
@@ -103,12 +139,42 @@ internal sealed partial class ClientAdmission(string kind, int limit, int spare,
         return places.Last!.Value;
     }
 
-    private Place? TakeOldestStranger()
+    /// <summary>Returns the stranger that gives way to a new one, if any.</summary>
+    private Place? AddStranger(Place place, bool needsRoom)
     {
-        var oldest = _strangers.First?.Value;
+        var oldest = needsRoom ? _strangers.First?.Value : null;
         if (oldest is not null)
             Unlist(oldest);
+        ListAsStranger(place);
+        _open++;
         return oldest;
+    }
+
+    /// <summary>
+    /// Returns the time that the oldest stranger has left. If it has none, it must give way. In a flood, each such stranger shortens the time of
+    /// the next ones. Otherwise silent connections would fill the backlog, and all clients would wait behind them. A TLS handshake keeps its full
+    /// time, because clients whose handshakes are cut would return, and continue the flood.
+    /// </summary>
+    private TimeSpan UseGrace()
+    {
+        if (_strangers.First?.Value is not { } oldest)
+            return TimeSpan.Zero;
+        var now = clock.GetTimestamp();
+        if (clock.GetElapsedTime(_floodedAt, now) >= FloodTime)
+            _grace = MaxGrace;
+        var age = clock.GetElapsedTime(oldest.StrangerSince, now);
+        if (oldest.HasBegunHandshake)
+            return MaxGrace - age;
+        var left = _grace - age;
+        if (left <= TimeSpan.Zero && age < FloodTime)
+            (_floodedAt, _grace) = (now, _grace - ((_grace - MinGrace) / 16));
+        return left;
+    }
+
+    private void ListAsStranger(Place place)
+    {
+        place.StrangerSince = clock.GetTimestamp();
+        _strangers.AddLast(place.Node);
     }
 
     private bool TryEnter(Place place, string owner)
@@ -163,17 +229,20 @@ internal sealed partial class ClientAdmission(string kind, int limit, int spare,
             List(place, null);
         }
 
-        var own = _owned.GetValueOrDefault(owner)?.Count ?? 0;
-        (var other, LinkedList<Place>? most) = (owner, null);
-        foreach (var (name, places) in _owned)
+        var own = ShareOf(owner);
+        var (other, most) = (owner, 0);
+        foreach (var name in _owned.Keys)
         {
-            if (places.Count > (most?.Count ?? 0) && name != owner)
-                (other, most) = (name, places);
+            if (name != owner && ShareOf(name) is var share && share > most)
+                (other, most) = (name, share);
         }
 
-        largest = most?.Count > own ? other : owner;
-        return most is not null && (most.Count > own + 1 || (owner == Administrators && own < Reserve)) ? ChooseToClose(most) : null;
+        largest = most > Math.Max(own, 0) ? other : owner;
+        return most > 0 && most > own + 1 ? ChooseToClose(_owned[other]) : null;
     }
+
+    /// <summary>Returns the places that count against an owner; a negative number while the administrators have not filled their reserve.</summary>
+    private int ShareOf(string owner) => (_owned.GetValueOrDefault(owner)?.Count ?? 0) - (owner == Administrators ? Reserve : 0);
 
     /// <summary>Moves a place to the end of an owner's list. Null stands for the owner of its latest request.</summary>
     private void List(Place place, string? owner)
@@ -191,6 +260,8 @@ internal sealed partial class ClientAdmission(string kind, int limit, int spare,
         if (place.Node.List is not { } list)
             return;
         list.Remove(place.Node);
+        _changed?.SetResult();
+        _changed = null;
         if (place.Owner is not { } owner)
             return;
         if (list.Count == 0)
@@ -218,12 +289,17 @@ internal sealed partial class ClientAdmission(string kind, int limit, int spare,
         /// <summary>Ends the connection.</summary>
         public Action Close { get; set; }
 
-        /// <summary>Returns whether closing would interrupt no work of the node; null if the port does not know. Must not block.</summary>
+        /// <summary>Returns whether the connection is between two requests; null if the port does not know. Must not block.</summary>
         public Func<bool>? IsIdle { get; set; }
+
+        /// <summary>True after the first bytes of a TLS handshake.</summary>
+        public bool HasBegunHandshake { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
         public bool HasEntered => _owner is not null;
 
         internal LinkedListNode<Place> Node { get; }
+
+        internal long StrangerSince { get; set; }
 
         /// <summary>The owner in whose list the place is; null for a stranger, and after the end.</summary>
         internal string? Owner { get => _owner; set => _owner = value; }
@@ -259,7 +335,7 @@ internal sealed partial class ClientAdmission(string kind, int limit, int spare,
                 if (!HasEntered)
                     return;
                 _all.Unlist(this);
-                _all._strangers.AddLast(Node);
+                _all.ListAsStranger(this);
             }
         }
 

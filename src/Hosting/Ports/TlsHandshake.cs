@@ -15,6 +15,9 @@ internal sealed class TlsHandshake(SemaphoreSlim? turns = null) : IDisposable
 
     private bool _hasTurn;
 
+    /// <summary>The connection's place, which learns that its client has begun; null without an admission.</summary>
+    public ClientAdmission.Place? Place { get; init; }
+
     public bool HasEnded { get; private set; }
 
     private SemaphoreSlim Turns => turns ?? TurnsOfProcess;
@@ -36,6 +39,7 @@ internal sealed class TlsHandshake(SemaphoreSlim? turns = null) : IDisposable
     {
         EndTurn();
         var result = await read.ConfigureAwait(false);
+        Place?.HasBegunHandshake = true;
         // The read may have ended on the thread of a shard.
         await Turns.WaitAsync().ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         _hasTurn = true;

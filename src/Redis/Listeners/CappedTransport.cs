@@ -18,7 +18,7 @@ internal sealed record CappedEndpoint(EndPoint EndPoint, ClientAdmission Admissi
     /// <summary>The clients' sockets in the container; null without one.</summary>
     public ClientSockets? Container { get; init; } = ClientSockets.OfProcess;
 
-    /// <summary>True if new connections must never wait, because a late answer would cost the node a restart.</summary>
+    /// <summary>True if new connections must not wait for memory, because a late answer would cost the node a restart.</summary>
     public bool ServesProbes { get; init; }
 }
 
@@ -61,7 +61,7 @@ internal sealed class CappedTransport(IConnectionListenerFactory sockets, IReadO
                     return null;
                 if (!DescriptorReserve.IsShort)
                 {
-                    Admit(connection, kestrel?.Socket ?? connection.Features.Get<ReactorSocket>()?.Socket);
+                    await AdmitAsync(connection, kestrel?.Socket ?? connection.Features.Get<ReactorSocket>()?.Socket);
                     return connection;
                 }
 
@@ -73,18 +73,18 @@ internal sealed class CappedTransport(IConnectionListenerFactory sockets, IReadO
 
         public ValueTask DisposeAsync() => listener.DisposeAsync();
 
-        private void Admit(ConnectionContext connection, Socket? socket)
+        private async ValueTask AdmitAsync(ConnectionContext connection, Socket? socket)
         {
             var notice = new ResetNotice();
             connection.Features.Set(notice);
-            var place = capped.Admission.Accept(() =>
+            var place = await capped.Admission.AcceptAsync(() =>
             {
                 connection.Abort();
                 notice.Send();
             });
             connection.Features.Set(place);
             if (socket is not null)
-                capped.Container?.Add(socket, capped.Admission.Open, place.Close);
+                capped.Container?.Add(socket, capped.Admission.Open, place!.Close);
         }
 
         private async Task RefuseAsync(ConnectionContext connection)

@@ -16,11 +16,11 @@ internal sealed record DescriptorBudget(long Limit, int Nodes)
     /// <summary>Spare connections of a port if no descriptors are left. They are part of <see cref="RuntimeDescriptors"/>.</summary>
     private const int MinSpare = 8;
 
-    /// <summary>Memory of the process for each HTTP connection. One with the longest request line takes up to a quarter of it.</summary>
+    /// <summary>Memory of the process for each HTTP connection.</summary>
     private const int ConnectionBytes = 4 << 20;
 
-    /// <summary>Approximate memory of an open request.</summary>
-    private const int RequestBytes = 32 << 10;
+    /// <summary>Memory of the process for each open request, which takes about half of it.</summary>
+    private const int RequestBytes = 64 << 10;
 
     /// <summary>
     /// Descriptors of the runtime, which keeps about 130 assemblies open and cannot load another one without a free
@@ -53,12 +53,14 @@ internal sealed record DescriptorBudget(long Limit, int Nodes)
     /// <summary>Memory of the process, bytes.</summary>
     public long MemoryBytes { get; init; }
 
-    /// <summary>Limit of the server's HTTP port. By default it gets half of the descriptors that the Redis port leaves, if memory allows.</summary>
-    public int MaxHttpConnections => HttpConnections > 0 ? (int)Math.Min(HttpConnections, Math.Max(Free - MinClients, LeastHttpConnections))
-        : (int)Math.Clamp(
-            Math.Min((Free - RespServer.DefaultMaxClients) / 2, MemoryBytes / ConnectionBytes), LeastHttpConnections, RespServer.DefaultMaxClients);
+    /// <summary>True if the descriptors cut <see cref="HttpConnections"/>, or the setting lowers the limit of the Redis port.</summary>
+    public bool IsTightForSetting => MaxHttpConnections < HttpConnections || MaxClients < DefaultClients;
 
-    public int MaxClients => (int)Math.Clamp(Free - MaxHttpConnections, MinClients, RespServer.DefaultMaxClients);
+    /// <summary>Limit of the server's HTTP port. The setting takes no spare connections, and at most half of the Redis port's.</summary>
+    public int MaxHttpConnections => HttpConnections == 0 ? DefaultHttpConnections
+        : (int)Math.Min(HttpConnections, Math.Max(FreeBesideSpare - Math.Max(DefaultClients / 2, MinClients), DefaultHttpConnections));
+
+    public int MaxClients => ClientsOf(FreeBesideSpare - MaxHttpConnections);
 
     /// <summary>Connections of each of the two ports beyond its limit: see <see cref="ClientAdmission"/>.</summary>
     public int SpareConnections => SpareOf((Free - MaxClients - MaxHttpConnections) / 2);
@@ -72,10 +74,22 @@ internal sealed record DescriptorBudget(long Limit, int Nodes)
 
     private long Free => Limit - Reserve;
 
+    private long FreeBesideSpare => Free - (DefaultSpare > MinSpare ? 2 * DefaultSpare : 0);
+
+    /// <summary>Half of the descriptors that the Redis port leaves, if memory allows.</summary>
+    private int DefaultHttpConnections => (int)Math.Clamp(
+        Math.Min((Free - RespServer.DefaultMaxClients) / 2, MemoryBytes / ConnectionBytes), LeastHttpConnections, RespServer.DefaultMaxClients);
+
+    private int DefaultClients => ClientsOf(Free - DefaultHttpConnections);
+
+    private int DefaultSpare => SpareOf((Free - DefaultClients - DefaultHttpConnections) / 2);
+
     private int LeastHttpConnections => (int)Math.Clamp(Free / 8, 4, FewHttpConnections);
 
     /// <summary>Returns the spare connections of a Redis port in an application.</summary>
     public int SpareBesideEmbedded(int maxClients) => SpareOf((long)MaxEmbeddedClients - maxClients);
+
+    private static int ClientsOf(long left) => (int)Math.Clamp(left, MinClients, RespServer.DefaultMaxClients);
 
     private static int SpareOf(long left) => (int)Math.Clamp(left, MinSpare, ClientAdmission.DefaultSpare);
 }

@@ -16,7 +16,7 @@ internal sealed partial class TlsAcceptor(CertificateFiles certificate, TimeProv
     public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate next)
     {
         var transport = connection.Transport;
-        using var tls = new TlsTransport(transport);
+        using var tls = new TlsTransport(transport, connection.Features.Get<ClientAdmission.Place>());
         if (!await TryAcceptAsync(connection, tls))
             return;
         connection.Transport = tls;

@@ -16,10 +16,11 @@ internal sealed class TlsTransport : IDuplexPipe, IDisposable
 {
     private readonly PipeWriter _output;
     private readonly SslStream _tls;
-    private readonly TlsHandshake _handshake = new();
+    private readonly TlsHandshake _handshake;
 
-    public TlsTransport(IDuplexPipe transport)
+    public TlsTransport(IDuplexPipe transport, ClientAdmission.Place? place = null)
     {
+        _handshake = new() { Place = place };
         _output = transport.Output;
         Records = new TlsRecords(transport, _handshake);
         _tls = new SslStream(Records, leaveInnerStreamOpen: true);

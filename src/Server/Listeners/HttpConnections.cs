@@ -9,7 +9,7 @@ namespace RaftKv.Server.Listeners;
 /// Serves HTTP connections, and disconnects clients that keep a connection without a use: while the host stops, or without a
 /// valid token where one is required.
 /// </summary>
-internal sealed class HttpConnections(bool requiresToken, TimeProvider clock)
+internal sealed class HttpConnections(bool requiresToken, HeadMemory heads, TimeProvider clock)
 {
     /// <summary>Time for a client to finish sending a request or reading a response when the host stops.</summary>
     private static readonly TimeSpan StopTime = TimeSpan.FromSeconds(1);
@@ -20,7 +20,6 @@ internal sealed class HttpConnections(bool requiresToken, TimeProvider clock)
         connection.Features.Set(turn);
         using var ended = new CancellationTokenSource();
         using var place = connection.Features.Get<ClientAdmission.Place>();
-        place?.IsIdle = () => turn.ClientWaitTime > TimeSpan.Zero;
         var stopping = connection.Features.Get<IConnectionLifetimeNotificationFeature>()?.ConnectionClosedRequested ?? CancellationToken.None;
         try
         {
@@ -33,6 +32,16 @@ internal sealed class HttpConnections(bool requiresToken, TimeProvider clock)
         {
             await ended.CancelAsync();
         }
+    }
+
+    /// <summary>Follows the requests of a connection. This step comes after TLS.</summary>
+    public async Task ReadHeadsAsync(ConnectionContext connection, ConnectionDelegate next)
+    {
+        using var reader = new HeadReader(connection, heads);
+        connection.Transport = reader;
+        connection.Features.Set(reader);
+        connection.Features.Get<ClientAdmission.Place>()?.IsIdle = () => !reader.IsInRequest;
+        await next(connection);
     }
 
     /// <summary>Disconnects a client that keeps its connection open while the host stops.</summary>

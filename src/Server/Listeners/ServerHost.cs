@@ -39,7 +39,7 @@ internal static partial class ServerHost
         foreach (var check in RespListeners.CreateChecks(server, certificate))
             builder.Services.AddSingleton<IHostedService>(_ => check);
         budget ??= DescriptorBudget.OfProcess();
-        if (budget.IsTight)
+        if (budget.IsTight || budget.IsTightForSetting)
             LogFewDescriptors(server.Context.Logger, budget.Limit, server.MaxClients, budget.MaxHttpConnections);
         var admission = new ClientAdmission("HTTP", budget.MaxHttpConnections, budget.SpareConnections, server.Context.Logger, TimeProvider.System);
         if (node.Metrics is { } metrics)
@@ -63,24 +63,26 @@ internal static partial class ServerHost
             kestrel.Limits.MaxRequestLineSize = 256 << 10;
             // An incomplete request occupies a connection.
             kestrel.Limits.RequestHeadersTimeout = TimeSpan.FromSeconds(5);
-            var http = new HttpConnections(requiresToken: node.Administrators is not null, server.Context.Clock);
+            var http = new HttpConnections(requiresToken: node.Administrators is not null, new HeadMemory(budget.MemoryBytes), server.Context.Clock);
             // The order is that of ClientEndpoints.
             if (endpoints.Resp is { } resp)
                 kestrel.Listen(resp, listen => RespListeners.Serve(listen, server));
             if (endpoints.Http is { } plain)
-                kestrel.Listen(plain, listen => listen.Use(next => connection => http.ServeAsync(connection, next)));
+                kestrel.Listen(plain, listen => listen.Use(http.ServeAsync).Use(http.ReadHeadsAsync));
             if (endpoints.RespTls is { } respTls)
                 kestrel.Listen(respTls, listen => RespListeners.Serve(listen, server, certificate));
             if (endpoints.HttpTls is { } httpTls)
                 kestrel.Listen(httpTls, listen =>
                 {
-                    listen.Use(next => connection => http.ServeAsync(connection, next));
+                    listen.Use(http.ServeAsync);
                     ServeHttps(listen, certificate!);
+                    listen.Use(http.ReadHeadsAsync);
                 });
         });
         if (capped.Length == 0)
             builder.Services.AddSingleton<IServer, NoServer>();
         var app = builder.Build();
+        app.Use(HeadReader.RunAsync);
         HttpApi.Map(app, node, server.Context.Administration, server.Context.Logins, server.Context.TokenUses);
         return app;
     }
@@ -95,7 +97,7 @@ internal static partial class ServerHost
         listen.Protocols = HttpProtocols.Http1;
         listen.Use(next => async connection =>
         {
-            using var handshake = new TlsHandshake();
+            using var handshake = new TlsHandshake { Place = connection.Features.Get<ClientAdmission.Place>() };
             connection.Features.Set(handshake);
             connection.Transport = new HandshakePipe(connection.Transport, handshake);
             await next(connection);

@@ -233,7 +233,7 @@ internal static class LayerRules
         ("src/AspNetCore/Http/Routes", [.. Library]),
         ("src/AspNetCore/Http/Responses", [.. Library, $"{Engine}/Budgets", Buffers, $"{Http}/Bodies", $"{Http}/Routes"]),
         ("src/AspNetCore/Http/Data", [.. Handler, $"{Engine}/Budgets", Buffers, State]),
-        ("src/AspNetCore/Http/Access", [.. Handler, Ports, $"{Redis}/Audit", $"{Http}/Data"]),
+        ("src/AspNetCore/Http/Access", [.. Handler, $"{Engine}/Budgets", Ports, $"{Redis}/Audit", $"{Http}/Data"]),
         ("src/AspNetCore/Http/Admin", [.. Handler, Ports, $"{Web}/Metrics", $"{Http}/Access"]),
         ("src/AspNetCore/Http/OpenApi", [.. Handler]),
         ("src/AspNetCore/Http/Console", [.. Handler, $"{Http}/Access", $"{Http}/Admin"]),

@@ -52,9 +52,10 @@ public sealed class ClientAdmissionTests
             void Enter(int at, string owner)
             {
                 var counts = open.Select(c => c.Owner).OfType<string>().CountBy(name => name).ToDictionary();
-                var (own, most) = (counts.GetValueOrDefault(owner), counts.Where(c => c.Key != owner).Select(c => c.Value).DefaultIfEmpty().Max());
                 var hasRoom = open[at].Owner is not null || counts.Values.Sum() < limit + (owner == Administrators ? Reserve : 0);
-                var displaces = !hasRoom && (most > own + 1 || (owner == Administrators && own < Reserve));
+                counts[Administrators] = counts.GetValueOrDefault(Administrators) - Reserve;
+                var (own, most) = (counts.GetValueOrDefault(owner), counts.Where(c => c.Key != owner).Select(c => c.Value).DefaultIfEmpty().Max());
+                var displaces = !hasRoom && most > 0 && most > own + 1;
                 Check(open[at].Place.TryEnter(owner) == (hasRoom || displaces));
                 if (hasRoom || displaces)
                     open[at] = (open[at].Place, owner);
@@ -98,6 +99,64 @@ public sealed class ClientAdmissionTests
     }
 
     [Fact]
+    public void No_tenant_takes_a_place_of_the_administrators_reserve()
+    {
+        var admission = Create(2);
+        Assert.All(["a", "b", Administrators, Administrators], owner => Assert.True(admission.Accept(static () => { }).TryEnter(owner)));
+        Assert.False(admission.Accept(static () => { }).TryEnter("c"));
+    }
+
+    [Fact]
+    public async Task A_new_connection_waits_until_a_young_stranger_has_left_or_has_had_its_time()
+    {
+        var clock = new WaitClock();
+        var admission = new ClientAdmission("test", 1, 1, NullLogger.Instance, clock);
+        var closed = new List<int>();
+        var (first, _) = (await admission.AcceptAsync(() => closed.Add(1)), await admission.AcceptAsync(() => closed.Add(2)));
+        var third = admission.AcceptAsync(() => closed.Add(3)).AsTask();
+        Assert.False(third.IsCompleted);
+        first!.Dispose();
+        await third.WithPatience();
+        Assert.Empty(closed);
+
+        clock.Skips = true;
+        await admission.AcceptAsync(static () => { });
+        Assert.Equal([2], closed);
+        Assert.InRange(clock.GetElapsedTime(0).TotalMilliseconds, 250, 260);
+    }
+
+    [Fact]
+    public async Task A_backlog_of_silent_connections_passes_in_seconds_and_the_next_strangers_have_their_full_time()
+    {
+        var clock = new WaitClock { Skips = true };
+        var admission = new ClientAdmission("test", 0, Spare, NullLogger.Instance, clock);
+        for (var i = 0; i < 1024; i++)
+            await admission.AcceptAsync(static () => { });
+        Assert.InRange(clock.GetElapsedTime(0).TotalSeconds, 1, 2.5);
+
+        clock.Now += TimeSpan.FromSeconds(1);
+        var calm = clock.GetTimestamp();
+        for (var i = 0; i <= Spare; i++)
+            await admission.AcceptAsync(static () => { });
+        Assert.InRange(clock.GetElapsedTime(calm).TotalMilliseconds, 250, 260);
+    }
+
+    [Fact]
+    public async Task Slow_handshakes_do_not_shorten_each_others_time()
+    {
+        var clock = new WaitClock { Skips = true };
+        var admission = new ClientAdmission("test", 0, 1, NullLogger.Instance, clock);
+        using var turns = new SemaphoreSlim(1);
+        for (var i = 0; i <= 40; i++)
+        {
+            using var handshake = new TlsHandshake(turns) { Place = await admission.AcceptAsync(static () => { }) };
+            await handshake.PaceAsync(ValueTask.FromResult(0));
+        }
+
+        Assert.InRange(clock.GetElapsedTime(0).TotalSeconds, 10, 11);
+    }
+
+    [Fact]
     public void A_connection_that_changes_its_tenant_with_each_request_allocates_nothing()
     {
         using var place = Create(1).Accept(static () => { });
@@ -108,4 +167,22 @@ public sealed class ClientAdmissionTests
     }
 
     private static ClientAdmission Create(int limit) => new("test", limit, Spare, NullLogger.Instance, TimeProvider.System);
+
+    /// <summary>A clock that stands still, or skips each wait.</summary>
+    private sealed class WaitClock : TimeProvider
+    {
+        public bool Skips { get; set; }
+
+        public TimeSpan Now { get; set; }
+
+        public override long TimestampFrequency => TimeSpan.TicksPerSecond;
+
+        public override long GetTimestamp() => Now.Ticks;
+
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
+        {
+            Now += Skips ? dueTime : TimeSpan.Zero;
+            return System.CreateTimer(callback, state, Skips ? TimeSpan.Zero : Timeout.InfiniteTimeSpan, period);
+        }
+    }
 }

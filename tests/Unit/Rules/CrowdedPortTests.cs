@@ -95,6 +95,72 @@ public sealed class CrowdedPortTests
         Assert.StartsWith("HTTP/1.1 404", await crowd.ReadKeyAsync(known), StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task An_idle_connection_gives_way_before_a_newer_upload()
+    {
+        await using var cluster = new RuleCluster();
+        var node = await cluster.StartAsync(1, o => o.HttpConnections = 2);
+        var (token, otherToken) = (await cluster.Tenants.CreateTokenAsync(Greedy), await cluster.CreateTenantAsync(Other));
+        using var crowd = new Crowd(node, token, requiresToken: true);
+        Assert.Null(await crowd.JoinAsync(Way.Http, ""));
+        var upload = await crowd.OpenAsync(Way.Http);
+        const string Put = $"PUT {Path}/keys/slow HTTP/1.1\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n";
+        Assert.StartsWith("HTTP/1.1 100", await crowd.AskAsync(upload, Put, token), StringComparison.Ordinal);
+        Assert.Equal(Caller.Ok, await node.Connect(Way.Http, Other, otherToken).PutAsync("k", "v"));
+        Assert.StartsWith("HTTP/1.1 20", await crowd.AskAsync(upload, "v"), StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(60_000, 0)]
+    [InlineData(0, 30_000)]
+    public async Task Open_requests_with_long_heads_get_only_the_share_of_their_tenant(int escapes, int header)
+    {
+        // Without a size of the memory, heads get 16 MiB.
+        await using var cluster = new RuleCluster { OpenFiles = 20_000 };
+        var node = await cluster.StartAsync();
+        var (token, otherToken) = (await cluster.Tenants.CreateTokenAsync(Greedy), await cluster.CreateTenantAsync(Other));
+        using var crowd = new Crowd(node, token, requiresToken: true);
+        var watch = $"/watch?prefix={string.Concat(Enumerable.Repeat("%41", escapes))} HTTP/1.1\r\nCookie: a={new string('c', header)}\r\n\r\n";
+        var (open, answer) = (new List<Socket>(), "HTTP/1.1 200");
+        while (open.Count < 300 && answer.StartsWith("HTTP/1.1 200", StringComparison.Ordinal))
+        {
+            open.Add(await crowd.OpenAsync(Way.Http));
+            answer = await crowd.AskAsync(open[^1], $"GET {Path}{watch}", token);
+        }
+
+        Assert.StartsWith("HTTP/1.1 503", answer, StringComparison.Ordinal);
+        Assert.True(await IsServedAsync($"GET {Path}/watch HTTP/1.1\r\n\r\n", token));
+        Assert.True(await IsServedAsync($"GET /v1/tenants/{Other}{watch}", otherToken));
+        open.ForEach(static socket => socket.Dispose());
+        await Wait.UntilAsync(() => IsServedAsync($"GET {Path}{watch}", token), "closed watches return their memory");
+
+        async Task<bool> IsServedAsync(string request, string shown) =>
+            (await crowd.AskAsync(await crowd.OpenAsync(Way.Http), request, shown)).StartsWith("HTTP/1.1 200", StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Strangers_keep_only_few_long_heads_and_long_bodies_do_not_count()
+    {
+        await using var cluster = new RuleCluster { OpenFiles = 20_000 };
+        var node = await cluster.StartAsync();
+        var token = await cluster.Tenants.CreateTokenAsync(Greedy);
+        using var crowd = new Crowd(node, token, requiresToken: true);
+        var (line, body) = ($"GET /healthz?{new string('q', 200_000)} HTTP/1.1\r\n", new string('v', 60_000));
+        Assert.Contains("Connection: close", await crowd.AskAsync(await crowd.OpenAsync(Way.Http), $"{line}\r\n"), StringComparison.Ordinal);
+        var unfinished = new List<Task<string>>();
+        for (var i = 0; i < 20; i++)
+            unfinished.Add(crowd.AskAsync(await crowd.OpenAsync(Way.Http), line));
+        // A head that only times out gets status 408.
+        Assert.Equal("", await await Task.WhenAny(unfinished));
+
+        var client = await crowd.OpenAsync(Way.Http);
+        foreach (var (path, status) in new[] { ($"{Path}/keys/k", "20"), ("/healthz", "405"), ($"{Path}/keys/k", "20") })
+        {
+            var answer = await crowd.AskAsync(client, $"PUT {path} HTTP/1.1\r\nContent-Length: {body.Length}\r\n\r\n{body}", token);
+            Assert.StartsWith($"HTTP/1.1 {status}", answer, StringComparison.Ordinal);
+        }
+    }
+
     /// <summary>The connections of the greedy tenant, and those of the visitors. All end together.</summary>
     private sealed class Crowd(RuleNode node, string token, bool requiresToken) : IDisposable
     {

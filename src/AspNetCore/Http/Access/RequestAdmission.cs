@@ -1,20 +1,25 @@
+using RaftKv.Engine.Budgets;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Ports;
 
 namespace RaftKv.AspNetCore.Http;
 
 /// <summary>
-/// Counts the requests that have passed <see cref="AccessGuard"/> for their owner in a <see cref="ClientAdmission"/>. Probes need no place,
-/// and administrators are served without one. Thread-safe.
+/// Counts the requests that have passed <see cref="AccessGuard"/> for their owner in a <see cref="ClientAdmission"/>, and their long heads
+/// in a <see cref="HeadMemory"/>. Probes need no place, and administrators are served without one. Thread-safe.
 /// </summary>
 /// <param name="shared">The places for requests at an application's web server, whose connections and HTTP/2 streams are not the node's.</param>
-internal sealed class RequestAdmission(ClientAdmission shared)
+/// <param name="heads">The memory for the heads of these requests.</param>
+internal sealed class RequestAdmission(ClientAdmission shared, HeadMemory heads)
 {
+    private const string NoPlace = "the node has reached its limit of HTTP connections, and this tenant has its share of them; nothing was done";
+    private const string NoMemory = "this tenant has too many open requests with long URLs or headers; nothing was done";
+
     private int _uncounted;
 
     /// <summary>Returns the admission for an application's web server, with a limit for the open requests of all tenants.</summary>
-    public static RequestAdmission ForApplication(int limit, ILogger logger, TimeProvider clock) =>
-        new(new ClientAdmission("HTTP", limit - (limit / 4), int.MaxValue, logger, clock)) { MaxUncounted = limit / 4 };
+    public static RequestAdmission ForApplication(int limit, HeadMemory heads, ILogger logger, TimeProvider clock) =>
+        new(new ClientAdmission("HTTP", limit - (limit / 4), int.MaxValue, logger, clock), heads) { MaxUncounted = limit / 4 };
 
     /// <summary>Open requests that need no place, so that a node without a crowd takes no lock. They are never closed for another tenant.</summary>
     private int MaxUncounted { get; init; }
@@ -23,10 +28,21 @@ internal sealed class RequestAdmission(ClientAdmission shared)
     public static Task RunOnConnectionAsync(HttpContext context, RequestDelegate next)
     {
         ConnectionWait.SetAdmitted(context);
-        if (OwnerOf(context) is not { } owner || context.Features.Get<ClientAdmission.Place>()?.TryEnter(owner) is not false)
+        if (OwnerOf(context) is not { } owner)
             return next(context);
-        context.Response.Headers.Connection = "close";
-        return owner == ClientAdmission.Administrators ? next(context) : RefuseAsync(context);
+        var reader = context.Features.Get<HeadReader>();
+        reader?.ReleaseHead();
+        var hasPlace = context.Features.Get<ClientAdmission.Place>()?.TryEnter(owner) is not false;
+        if (!hasPlace)
+            context.Response.Headers.Connection = "close";
+        if (owner == ClientAdmission.Administrators)
+            return next(context);
+        if (!hasPlace)
+            return RefuseAsync(context, NoPlace);
+        MemoryAccount.Allotment? head = null;
+        if (reader?.Memory.TryReserve(context, owner, out head) is false)
+            return RefuseAsync(context, NoMemory);
+        return head is null ? next(context) : RunWithHeadAsync(context, next, head);
     }
 
     /// <summary>Admits a request at an application's web server. It counts while it is open.</summary>
@@ -38,6 +54,13 @@ internal sealed class RequestAdmission(ClientAdmission shared)
             return;
         }
 
+        if (!heads.TryReserve(context, owner, out var reserved))
+        {
+            await RefuseAsync(context, NoMemory);
+            return;
+        }
+
+        using var head = reserved;
         if (Interlocked.Increment(ref _uncounted) > MaxUncounted)
         {
             Interlocked.Decrement(ref _uncounted);
@@ -71,19 +94,24 @@ internal sealed class RequestAdmission(ClientAdmission shared)
         };
     }
 
-    private static Task RefuseAsync(HttpContext context)
+    private static Task RefuseAsync(HttpContext context, string reason)
     {
-        const string Reason = "the node has reached its limit of HTTP connections, and this tenant has its share of them; nothing was done";
         context.Response.Headers.RetryAfter = "1";
-        return EventStream.IsRequested(context) ? EventStream.SendRetryAsync(context, Reason)
-            : new Problem(ProblemCode.Unavailable, Reason) { Cause = UnavailableCause.Overloaded }.WriteAsync(context);
+        return EventStream.IsRequested(context) ? EventStream.SendRetryAsync(context, reason)
+            : new Problem(ProblemCode.Unavailable, reason) { Cause = UnavailableCause.Overloaded }.WriteAsync(context);
+    }
+
+    private static async Task RunWithHeadAsync(HttpContext context, RequestDelegate next, MemoryAccount.Allotment head)
+    {
+        using (head)
+            await next(context);
     }
 
     private async Task RunInPlaceAsync(HttpContext context, RequestDelegate next, string owner)
     {
         using var request = new OpenRequest(context);
         using var place = shared.Accept(request.Abort);
-        await (place.TryEnter(owner) ? next(context) : RefuseAsync(context));
+        await (place.TryEnter(owner) ? next(context) : RefuseAsync(context, NoPlace));
     }
 
     /// <summary>Aborts a request only before its end, because the web server uses the context again.</summary>

@@ -99,7 +99,9 @@ internal sealed class PortListener : IDisposable
             {
                 if (ClientSockets.OfProcess is { } clients)
                     await clients.PauseAsync(_port.Admission.Open).ConfigureAwait(false);
-                _ = ServeAsync(await _socket.AcceptAsync().ConfigureAwait(false));
+                var socket = await _socket.AcceptAsync().ConfigureAwait(false);
+                var lacksDescriptors = MaxOpenFiles is { } limit && ProcessLimits.CountFree(limit, SpareDescriptors) < SpareDescriptors;
+                _ = ServeAsync(socket, await _port.Admission.AcceptAsync(socket.Dispose, lacksDescriptors).ConfigureAwait(false));
             }
             catch (Exception e) when (e is SocketException or ObjectDisposedException)
             {
@@ -109,15 +111,15 @@ internal sealed class PortListener : IDisposable
         }
     }
 
-    private async Task ServeAsync(Socket socket)
+    private async Task ServeAsync(Socket socket, ClientAdmission.Place? admitted)
     {
+        using var place = admitted;
         Stream? stream = null;
         var address = "";
         try
         {
             address = socket.RemoteEndPoint!.ToString()!;
-            if (MaxOpenFiles is { } limit && ProcessLimits.CountFree(limit, SpareDescriptors) < SpareDescriptors
-                && !_port.Admission.TryCloseStranger())
+            if (place is null)
             {
                 socket.Dispose();
                 _port.Log.OnRefused(address, "the process has few free file descriptors; raise the limit (ulimit -n)");
@@ -125,9 +127,9 @@ internal sealed class PortListener : IDisposable
             }
 
             socket.NoDelay = true;
-            using var place = _port.Admission.Accept(socket.Dispose);
             ClientSockets.OfProcess?.Add(socket, _port.Admission.Open, () => Reset(socket, place));
-            stream = _certificate is null ? new NetworkStream(socket, ownsSocket: true) : await ShakeHandsAsync(socket).ConfigureAwait(false);
+            stream = _certificate is null ? new NetworkStream(socket, ownsSocket: true)
+                : await ShakeHandsAsync(socket, place).ConfigureAwait(false);
             await _port.Accept(new StreamChannel(stream), address, place).Ended.ConfigureAwait(false);
         }
 #pragma warning disable CA1031 // a stranger's bytes end only its connection
@@ -140,9 +142,9 @@ internal sealed class PortListener : IDisposable
         }
     }
 
-    private async Task<Stream> ShakeHandsAsync(Socket socket)
+    private async Task<Stream> ShakeHandsAsync(Socket socket, ClientAdmission.Place place)
     {
-        using var handshake = new TlsHandshake();
+        using var handshake = new TlsHandshake { Place = place };
         using var timeout = new TimeLimit(ClientAdmission.LoginTime);
         var tls = new SslStream(new HandshakeStream(socket, handshake));
         try

@@ -42,12 +42,30 @@ public sealed class DescriptorBudgetTests
     [InlineData(1_000_000, 200, 0, 10_000, 512)]
     [InlineData(1_000_000, 200, 50_000, 10_000, 50_000)]
     [InlineData(1024, 200, 300, 404, 300)]
-    [InlineData(1024, 200, 50_000, 8, 696)]
+    [InlineData(1024, 200, 50_000, 308, 396)]
+    [InlineData(20_000, 64_000, 20_000, 5_000, 14_424)]
     public void The_limit_of_HTTP_follows_descriptors_and_memory_or_its_setting(long limit, long mebibytes, int setting, int clients, int http)
     {
         var budget = new DescriptorBudget(limit, 1) { MemoryBytes = mebibytes << 20, HttpConnections = setting };
         Assert.Equal((clients, http), (budget.MaxClients, budget.MaxHttpConnections));
     }
+
+    [Theory]
+    [InlineData(20_000, 0, false, 128)]
+    [InlineData(20_000, 9_000, false, 128)]
+    [InlineData(20_000, 9_500, true, 128)]
+    [InlineData(20_000, 20_000, true, 128)]
+    [InlineData(1024, 50, false, 8)]
+    [InlineData(1024, 300, true, 8)]
+    public void A_setting_that_is_cut_or_takes_from_Redis_is_reported_and_takes_no_spare(long limit, int setting, bool isReported, int spare)
+    {
+        var budget = new DescriptorBudget(limit, 1) { MemoryBytes = 64L << 30, HttpConnections = setting };
+        Assert.Equal((isReported, spare), (budget.IsTightForSetting, budget.SpareConnections));
+    }
+
+    [Fact]
+    public void Open_requests_at_an_application_take_about_half_of_its_memory() =>
+        Assert.Equal(3072, new DescriptorBudget(20_000, 1) { MemoryBytes = 192 << 20 }.MaxMappedRequests);
 
     [Theory]
     [InlineData(256, 8)]

@@ -1,8 +1,10 @@
 using System.Net;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using RaftKv.AspNetCore;
+using RaftKv.AspNetCore.Http;
 using RaftKv.Tests.Harness;
 using Xunit;
 
@@ -42,5 +44,14 @@ public sealed class MappedAdmissionTests
 
         Task<HttpResponseMessage> GetAsync(string path) =>
             web.Client.GetAsync(new Uri($"{web.Origin}/raftkv/{path}"), HttpCompletionOption.ResponseHeadersRead);
+    }
+
+    [Fact]
+    public void Long_headers_count_also_where_the_connection_is_not_the_nodes()
+    {
+        var (heads, context) = (new HeadMemory(64 << 20), new DefaultHttpContext());
+        context.Request.Headers.Cookie = new string('c', 100_000);
+        Assert.InRange(Enumerable.Range(0, 100).Count(i => heads.TryReserve(context, "shop", out _)), 40, 50);
+        Assert.True(heads.TryReserve(new DefaultHttpContext(), "shop", out var held) && held is null);
     }
 }
