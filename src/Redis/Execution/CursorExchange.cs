@@ -16,7 +16,7 @@ internal static class CursorExchange
     private const int QuestionHead = 10, AnswerHead = 8;
 
     /// <summary>Asks the other nodes for a cursor. When the task ends, this node has it, unless no connected node had it.</summary>
-    public static Task FetchAsync(ServerContext server, string tenant, int database, ulong cursor)
+    public static Task FetchAsync(ServerContext server, string tenant, int database, ulong cursor, bool isReader)
     {
         byte[] message = [Mark, .. new byte[sizeof(ulong)], (byte)database, .. Encoding.ASCII.GetBytes(tenant)];
         BinaryPrimitives.WriteUInt64LittleEndian(message.AsSpan(1), cursor);
@@ -28,7 +28,7 @@ internal static class CursorExchange
             if (question.Answers is [{ Length: >= AnswerHead } answer])
             {
                 server.Cursors.Put(cursor, new ScanPlace(tenant, database, BinaryPrimitives.ReadUInt32LittleEndian(answer),
-                    BinaryPrimitives.ReadInt32LittleEndian(answer.AsSpan(4)), answer[AnswerHead..]));
+                    BinaryPrimitives.ReadInt32LittleEndian(answer.AsSpan(4)), answer[AnswerHead..]), isReader);
             }
 
             fetched.SetResult();

@@ -21,9 +21,6 @@ namespace RaftKv.Redis.Execution;
 /// </summary>
 internal sealed class RespSession(ServerContext server, IClients clients, long id, string remoteAddress, string localAddress) : IDisposable
 {
-    /// <summary>Ends the <see cref="CacheScope"/> of a tenant's readers. A tenant's own scope ends with its id.</summary>
-    public const string ReadersSuffix = ":r";
-
     /// <summary>Error text of Redis.</summary>
     public const string TooManyClients = "ERR max number of clients reached";
 
@@ -165,9 +162,6 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     /// channels.
     /// </summary>
     public string ChannelScope { get; private set; } = DefaultChannels;
-
-    /// <summary>Owner of the client's scripts and cursors. A tenant's readers have their own, so that they displace none of a writer's.</summary>
-    public string CacheScope => IsReader ? ChannelScope + ReadersSuffix : ChannelScope;
 
     /// <summary>See <see cref="MessagePlace.Sender"/>; 0 until a message of the connection's scripts has a number.</summary>
     public ulong Sender { get; set; }
@@ -426,7 +420,7 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     {
         if (HasAskedNodes || server.Cursors.Contains(cursor))
             return true;
-        PauseForNodes(CursorExchange.FetchAsync(server, CacheScope, MultiExec.QueuedDatabase ?? Database, cursor));
+        PauseForNodes(CursorExchange.FetchAsync(server, ChannelScope, MultiExec.QueuedDatabase ?? Database, cursor, IsReader));
         return PauseTask!.IsCompleted;
     }
 

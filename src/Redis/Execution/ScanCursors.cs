@@ -22,7 +22,7 @@ internal sealed class ScanCursors(ulong first, int maxCursors = 4096, long maxBy
     private readonly Lock _lock = new();
     private readonly Dictionary<ulong, Entry> _places = [];
     private readonly Dictionary<ScanPlace, Entry> _entriesByPlace = [];
-    private readonly Dictionary<string, Owner> _owners = [];
+    private readonly Dictionary<(string Tenant, bool IsReader), Owner> _owners = [];
     private long _bytes;
     private long _added;
     private ulong _next = first;
@@ -36,26 +36,27 @@ internal sealed class ScanCursors(ulong first, int maxCursors = 4096, long maxBy
 
     /// <summary>Returns the cursor of a position, never 0.</summary>
     /// <param name="previous">Cursor of the page that has led here; 0 for the first page.</param>
-    public ulong Add(ScanPlace place, ulong previous = 0)
+    /// <param name="isReader">True for a client with a read-only token.</param>
+    public ulong Add(ScanPlace place, ulong previous = 0, bool isReader = false)
     {
         lock (_lock)
         {
             if (_places.TryGetValue(previous, out var left))
                 left.Leave();
-            var entry = _entriesByPlace.GetValueOrDefault(place) ?? Insert(_next++, place);
+            var entry = _entriesByPlace.GetValueOrDefault(place) ?? Insert(_next++, place, isReader);
             if (entry.Previous != previous)
                 MarkPassed(entry.Previous);
             entry.Previous = previous;
-            Enter(entry);
+            Enter(entry, isReader);
             return entry.Cursor;
         }
     }
 
     /// <summary>Adds a position whose cursor another node has given out.</summary>
-    public void Put(ulong cursor, ScanPlace place)
+    public void Put(ulong cursor, ScanPlace place, bool isReader = false)
     {
         lock (_lock)
-            Enter(_places.GetValueOrDefault(cursor) ?? Insert(cursor, place));
+            Enter(_places.GetValueOrDefault(cursor) ?? Insert(cursor, place, isReader), isReader);
     }
 
     /// <summary>Records that a scan has ended with the page of a cursor, or continues at another node.</summary>
@@ -87,22 +88,31 @@ internal sealed class ScanCursors(ulong first, int maxCursors = 4096, long maxBy
         }
     }
 
-    private Entry Insert(ulong cursor, ScanPlace place)
+    private Entry Insert(ulong cursor, ScanPlace place, bool isReader) => Insert(new Entry(cursor, place) { IsOfReaders = isReader });
+
+    private Entry Insert(Entry entry)
     {
-        var entry = new Entry(cursor, place);
-        _places.Add(cursor, entry);
+        var place = entry.Place;
+        _places.Add(entry.Cursor, entry);
         // Another node can have given the position a second cursor.
         _entriesByPlace.TryAdd(place, entry);
-        if (!_owners.TryGetValue(place.Tenant, out var owner))
-            _owners.Add(place.Tenant, owner = new Owner());
+        if (!_owners.TryGetValue(entry.OwnerKey, out var owner))
+            _owners.Add(entry.OwnerKey, owner = new Owner());
         owner.Cost += Cost + place.Key.Length;
         _bytes += place.Key.Length;
         return entry;
     }
 
     /// <summary>Counts a scan that has reached a position, and drops cursors beyond the limits.</summary>
-    private void Enter(Entry entry)
+    private void Enter(Entry entry, bool isReader)
     {
+        if (entry.IsOfReaders && !isReader)
+        {
+            Remove(entry);
+            entry.IsOfReaders = false;
+            Insert(entry);
+        }
+
         entry.Scans++;
         SetOrder(entry, ++_added);
         while (_places.Count > maxCursors || (_bytes > maxBytes && _places.Count > 1))
@@ -118,7 +128,7 @@ internal sealed class ScanCursors(ulong first, int maxCursors = 4096, long maxBy
 
     private void SetOrder(Entry entry, long order)
     {
-        var cursors = _owners[entry.Place.Tenant].Cursors;
+        var cursors = _owners[entry.OwnerKey].Cursors;
         cursors.Remove((entry.Order, entry.Cursor));
         cursors.Add((order, entry.Cursor));
         entry.Order = order;
@@ -130,12 +140,12 @@ internal sealed class ScanCursors(ulong first, int maxCursors = 4096, long maxBy
         _places.Remove(entry.Cursor);
         if (_entriesByPlace.GetValueOrDefault(place) == entry)
             _entriesByPlace.Remove(place);
-        var owner = _owners[place.Tenant];
+        var owner = _owners[entry.OwnerKey];
         owner.Cursors.Remove((entry.Order, entry.Cursor));
         owner.Cost -= Cost + place.Key.Length;
         _bytes -= place.Key.Length;
         if (owner.Cursors.Count == 0)
-            _owners.Remove(place.Tenant);
+            _owners.Remove(entry.OwnerKey);
     }
 
     private sealed class Entry(ulong cursor, ScanPlace place)
@@ -143,6 +153,11 @@ internal sealed class ScanCursors(ulong first, int maxCursors = 4096, long maxBy
         public ulong Cursor => cursor;
 
         public ScanPlace Place => place;
+
+        /// <summary>True while only clients with a read-only token have reached the position.</summary>
+        public bool IsOfReaders { get; set; }
+
+        public (string Tenant, bool IsReader) OwnerKey => (place.Tenant, IsOfReaders);
 
         public long Order { get; set; }
 
@@ -157,8 +172,7 @@ internal sealed class ScanCursors(ulong first, int maxCursors = 4096, long maxBy
     }
 
     /// <summary>
-    /// Cursors of one tenant. The tenant with the most loses its oldest cursor, so it cannot end the scans of other
-    /// tenants.
+    /// Cursors of one tenant's writers, or of its readers. The owner with the most loses its oldest cursor, so it cannot end the scans of others.
     /// </summary>
     private sealed class Owner
     {
@@ -170,7 +184,7 @@ internal sealed class ScanCursors(ulong first, int maxCursors = 4096, long maxBy
 }
 
 /// <summary>Position at which a SCAN or an HSCAN continues.</summary>
-/// <param name="Tenant">The tenant, as in <see cref="RespSession.CacheScope"/>.</param>
+/// <param name="Tenant">The tenant, as in <see cref="RespSession.ChannelScope"/>.</param>
 /// <param name="Index">Where the partition lies among the tenant's keys. SCAN defines the format.</param>
 /// <param name="Key">Last key of the previous page; empty for the beginning of the partition.</param>
 internal sealed record ScanPlace(string Tenant, int Database, uint Partition, int Index, byte[] Key)

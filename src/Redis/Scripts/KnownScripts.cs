@@ -16,7 +16,8 @@ namespace RaftKv.Redis.Scripts;
 /// </remarks>
 internal sealed class KnownScripts
 {
-    private const string ReadersSuffix = RespSession.ReadersSuffix;
+    /// <summary>Ends the scope of a tenant's readers. A tenant's own scope ends with its id.</summary>
+    private const string ReadersSuffix = ":r";
 
     private readonly Lock _gate = new();
     private readonly ScriptCache _loaded, _compiled, _loadedByReaders, _compiledForReaders;
@@ -32,6 +33,9 @@ internal sealed class KnownScripts
         _loadedByReaders = new(memory, _loaded, _compiled);
         _compiledForReaders = new(memory, _loaded, _compiled, _loadedByReaders);
     }
+
+    /// <summary>Returns the scope to which a client adds its scripts.</summary>
+    public static string ScopeOf(RespSession session) => session.IsReader ? session.ChannelScope + ReadersSuffix : session.ChannelScope;
 
     public ScriptCache CompiledOf(string scope) => IsOfReaders(scope) ? _compiledForReaders : _compiled;
 

@@ -39,7 +39,7 @@ internal sealed class ScriptCompiler(ServerContext server, KnownScripts scripts)
 
         if (sources.Sum(static source => source.Length) <= ShortSourceBytes || !sources.Exists(source => IsNew(session, source)))
             return true;
-        var (tenant, scope) = (session.Tenant, session.CacheScope);
+        var (tenant, scope) = (session.Tenant, KnownScripts.ScopeOf(session));
         lock (_gate)
         {
             if (!_running.TryGetValue(scope, out var task))
@@ -61,7 +61,7 @@ internal sealed class ScriptCompiler(ServerContext server, KnownScripts scripts)
     /// <param name="compiledBytes">The memory of the script if it was compiled for this command, or of the compiler if it failed.</param>
     public CompiledScript? Load(RespSession session, ReadOnlySpan<byte> source, out string? error, out long compiledBytes)
     {
-        var (sha, prepared, scope) = (ShaOf(source), session.Prepared as Compilation, session.CacheScope);
+        var (sha, prepared, scope) = (ShaOf(source), session.Prepared as Compilation, KnownScripts.ScopeOf(session));
         (var script, error, compiledBytes) = prepared?.Outcomes.GetValueOrDefault(sha, new(null, prepared.Refusal, 0))
             ?? FindOrCompile(session.Tenant, scope, sha, source);
         if (prepared is not null && script is not null)
@@ -76,7 +76,7 @@ internal sealed class ScriptCompiler(ServerContext server, KnownScripts scripts)
 
     /// <summary>True if <see cref="Load"/> would compile a source.</summary>
     public bool IsNew(RespSession session, ReadOnlySpan<byte> source) => source.Length <= CompiledScript.MaxSourceBytes
-        && session.CacheScope is var scope && scripts.CompiledOf(scope).Find(scope, ShaOf(source))?.Script is null;
+        && KnownScripts.ScopeOf(session) is var scope && scripts.CompiledOf(scope).Find(scope, ShaOf(source))?.Script is null;
 
     private static string ShaOf(ReadOnlySpan<byte> source) => source.Length <= CompiledScript.MaxSourceBytes ? CompiledScript.ShaOf(source) : "";
 

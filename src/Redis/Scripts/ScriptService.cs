@@ -66,14 +66,14 @@ internal sealed class ScriptService : IScripts
         var unknown = new HashSet<string>();
         for (var i = first; i < first + count; i++)
         {
-            if (ReadSha(a[i]) is { } sha && Known.Find(session.CacheScope, sha) is null)
+            if (ReadSha(a[i]) is { } sha && Known.Find(KnownScripts.ScopeOf(session), sha) is null)
                 unknown.Add(sha);
         }
 
         if (unknown.Count == 0)
             return true;
         session.CountOperation(ShaLength * unknown.Count);
-        session.PauseForNodes(Exchange.FetchAsync(session.CacheScope, unknown));
+        session.PauseForNodes(Exchange.FetchAsync(KnownScripts.ScopeOf(session), unknown));
         return false;
     }
 
@@ -95,7 +95,7 @@ internal sealed class ScriptService : IScripts
 
         // The new scripts may displace the compiled code of a loaded one.
         if (sources.Count > 0)
-            sources.AddRange(compiled.Select(sha => Known.FindChange(session.CacheScope, sha)?.Source).OfType<byte[]>());
+            sources.AddRange(compiled.Select(sha => Known.FindChange(KnownScripts.ScopeOf(session), sha)?.Source).OfType<byte[]>());
         return Compiler.TryPrepareAll(session, [.. sources.Distinct()]);
     }
 
@@ -141,7 +141,7 @@ internal sealed class ScriptService : IScripts
     }
 
     public ScriptCache.Entry? Find(RespSession session, ReadOnlySpan<byte> sha) =>
-        ReadSha(sha) is { } text ? Known.Find(session.CacheScope, text) : null;
+        ReadSha(sha) is { } text ? Known.Find(KnownScripts.ScopeOf(session), text) : null;
 
     /// <summary>Removes a tenant's scripts from all nodes.</summary>
     public NodeQuestion? Flush(RespSession session) => Exchange.Flush(session.ChannelScope, tellsPeers: Server.Executor.FeatureLevel >= Level);

@@ -252,7 +252,8 @@ public sealed class ReaderTests : IAsyncLifetime
         var (reader, writer) = (await ConnectAsync(_reader), await ConnectAsync(_writer));
         var prefixes = Enumerable.Range(0, 4300).Select(i => $"k{i:D5}").ToList();
         await writer.DoAsync(["MSET", .. prefixes.SelectMany(prefix => new[] { $"{prefix}a", "v", $"{prefix}b", "v" })]);
-        var cursor = (await writer.DoAsync("SCAN", "0", "MATCH", "k*", "COUNT", "1")).Split("\r\n")[2];
+        var cursor = (await reader.DoAsync("SCAN", "0", "MATCH", "k*", "COUNT", "1")).Split("\r\n")[2];
+        Assert.Equal(cursor, (await writer.DoAsync("SCAN", "0", "MATCH", "k*", "COUNT", "1")).Split("\r\n")[2]);
         foreach (var prefix in prefixes.Skip(1))
             Assert.NotEqual("0", (await reader.DoAsync("SCAN", "0", "MATCH", $"{prefix}*", "COUNT", "1")).Split("\r\n")[2]);
         Assert.Contains("k00000b", await writer.DoAsync("SCAN", cursor, "MATCH", "k*", "COUNT", "1"), StringComparison.Ordinal);

@@ -29,7 +29,7 @@ internal sealed class CollectionScan(ValueKind kind, byte[] prefix, Action<RespW
         if (!ScanOptions.TryParseCursor(a[2], out var cursor))
             return ReplyPlan.Fail(ScanOptions.InvalidCursor);
         var options = ScanOptions.Read(a, 3, allowsType: false);
-        var last = cursor == 0 ? null : session.Server.Cursors.FindPlace(session.CacheScope, session.Database, cursor)?.FindElement(a[1]);
+        var last = cursor == 0 ? null : session.Server.Cursors.FindPlace(session.ChannelScope, session.Database, cursor)?.FindElement(a[1]);
         ElementScanCommand.Encode(sink.BeginCommand(), kind, a[1], new ElementPage
         {
             Prefix = prefix.Length == 0 ? options.Prefix : (byte[])[.. prefix, .. options.Prefix],
@@ -61,7 +61,9 @@ internal sealed class CollectionScan(ValueKind kind, byte[] prefix, Action<RespW
         }
 
         var cursor = collection.HasMore
-            ? session.Server.Cursors.Add(ScanPlace.OfElement(session.CacheScope, session.Database, state.Key, page.Name), state.Cursor) : 0;
+            ? session.Server.Cursors.Add(
+                ScanPlace.OfElement(session.ChannelScope, session.Database, state.Key, page.Name), state.Cursor, session.IsReader)
+            : 0;
         if (cursor == 0 && state is { Cursor: not 0, IsKnown: true })
             session.Server.Cursors.MarkFinished(state.Cursor);
         session.Writer.Array(2);

@@ -29,7 +29,7 @@ internal static class ScanCommands
         if (!session.TryFetchCursor(cursor))
             return false;
         var database = session.MultiExec.QueuedDatabase ?? session.Database;
-        if (session.Server.Cursors.FindPlace(session.CacheScope, database, cursor) is not { } place)
+        if (session.Server.Cursors.FindPlace(session.ChannelScope, database, cursor) is not { } place)
             return true;
         var keys = session.KeysOf(database);
         return ScanPositions.ToWalk(place, keys) is not null || session.TryRefreshRoutes(keys, out var error) || error is not null;
@@ -43,7 +43,7 @@ internal static class ScanCommands
         var options = ScanOptions.Read(a, 2, allowsType: true);
         if (options.Error is { } error)
             return ReplyPlan.Fail(error);
-        var place = cursor == 0 ? null : session.Server.Cursors.FindPlace(session.CacheScope, session.Database, cursor);
+        var place = cursor == 0 ? null : session.Server.Cursors.FindPlace(session.ChannelScope, session.Database, cursor);
         // The routes were known when the command was queued. An EXEC has no step to load them again.
         if (session.Keys.Layout is not { } layout)
             return ReplyPlan.Fail("TRYAGAIN the database was dropped or replaced");
@@ -114,7 +114,7 @@ internal static class ScanCommands
 
         protected override bool OnVisited(RespSession session, RespOperation operation, CommandResult result)
         {
-            var next = MoveBehindPage(result) ? session.Server.Cursors.Add(ScanPositions.ToPlace(session, Walk), cursor) : 0;
+            var next = MoveBehindPage(result) ? session.Server.Cursors.Add(ScanPositions.ToPlace(session, Walk), cursor, session.IsReader) : 0;
             if (next == 0 && cursor != 0)
                 session.Server.Cursors.MarkFinished(cursor);
             using var found = new PooledBuffer();

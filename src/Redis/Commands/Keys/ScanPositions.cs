@@ -21,7 +21,7 @@ internal static class ScanPositions
         var index = walk.Layout.IndexAt(start);
         var end = walk.Layout.StartOf(index + 1);
         var packed = Packed | (start << WidthBits) | int.Log2(end - start);
-        var place = new ScanPlace(session.CacheScope, session.Database, walk.Layout.Partitions[index].Number, packed, []);
+        var place = new ScanPlace(session.ChannelScope, session.Database, walk.Layout.Partitions[index].Number, packed, []);
         return started switch
         {
             [] => place,

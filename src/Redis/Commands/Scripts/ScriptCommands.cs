@@ -19,7 +19,7 @@ internal static class ScriptCommands
             session.CountOperation(a[2].Length);
         if (error is not null || scripts.Compiler.Load(session, a[2], out error, out _)?.Sha is not { } sha)
             return (writer => writer.Error(error!), null);
-        return (writer => writer.Bulk(sha), scripts.Exchange.Load(session.CacheScope, sha, a[2].ToArray()));
+        return (writer => writer.Bulk(sha), scripts.Exchange.Load(KnownScripts.ScopeOf(session), sha, a[2].ToArray()));
     }
 
     public static (Action<RespWriter>, NodeQuestion?) Flush(RespSession session, RespArguments a)
