@@ -44,9 +44,9 @@ internal sealed partial class ActionLog(AdministrationLog log)
         if (isOfTenant && !RequestNotes.IsPartlyDone(context)
             && context.Response.StatusCode is >= StatusCodes.Status400BadRequest and < StatusCodes.Status499ClientClosedRequest)
             return;
-        var body = RequestNotes.FindBody(context) is { } kept ? $" {HideTokens(Encoding.UTF8.GetString(kept))}" : "";
+        var body = RequestNotes.FindBody(context) is { } kept ? $" {Encoding.UTF8.GetString(kept)}" : "";
         var problem = RequestNotes.FindProblem(context) is { } code ? $" {Problem.NameOf(code)}" : "";
-        var action = Describe(hasSucceeded: problem.Length == 0) + body;
+        var action = problem.Length == 0 ? Describe(hasSucceeded: true) + body : Describe(hasSucceeded: false) + HideTokens(body);
         var result = context.RequestAborted.IsCancellationRequested ? "the client disconnected before the end"
             : $"{context.Response.StatusCode}{problem}";
         log.Add(role, AddressOf(context), action.Length > MaxCharacters ? $"{action[..MaxCharacters]}..." : action, result);
@@ -57,7 +57,7 @@ internal sealed partial class ActionLog(AdministrationLog log)
         AuditAction? Begin() => log.Trail?.Begin(who, AddressOf(context), NameOf(endpoint), Describe(hasSucceeded: false));
 
         // A token that an operator has chosen has no known form, and its likeliest wrong place is the name of a token.
-        string Describe(bool hasSucceeded) => hasSucceeded ? $"{request.Method} {request.Path}{HideTokens($"{request.QueryString}")}"
+        string Describe(bool hasSucceeded) => hasSucceeded ? $"{request.Method} {request.Path}{request.QueryString}"
             : NameOf(endpoint) == "removeToken" ? RouteOf(context)
             : RequestOf(context) + HideTokens($"{request.QueryString}");
     }
@@ -72,10 +72,10 @@ internal sealed partial class ActionLog(AdministrationLog log)
     public static string AddressOf(HttpContext context) =>
         new System.Net.IPEndPoint(context.Connection.RemoteIpAddress ?? System.Net.IPAddress.None, context.Connection.RemotePort).ToString();
 
-    /// <summary>Replaces each word that has the form of a token of the cluster.</summary>
-    private static string HideTokens(string text) =>
-        Word().Replace(text, static word => TenantTokens.HasGeneratedForm(Encoding.ASCII.GetBytes(word.Value)) ? "(token)" : word.Value);
+    /// <summary>Replaces each word that has the form of a token of the cluster. A GUID or a hash has only hexadecimal digits, and stays.</summary>
+    private static string HideTokens(string text) => EscapeOrWord().Replace(text, static match =>
+        TenantTokens.HasGeneratedForm(Encoding.ASCII.GetBytes(match.Value)) && !match.Value.All(char.IsAsciiHexDigit) ? "(token)" : match.Value);
 
-    [GeneratedRegex("[A-Za-z0-9_-]+")]
-    private static partial Regex Word();
+    [GeneratedRegex(@"%[0-9A-Fa-f]{2}|\\u[0-9A-Fa-f]{4}|\\.|[A-Za-z0-9_-]+")]
+    private static partial Regex EscapeOrWord();
 }
