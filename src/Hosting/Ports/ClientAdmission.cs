@@ -184,10 +184,13 @@ internal sealed partial class ClientAdmission(string kind, int limit, int spare,
         bool shouldReport;
         lock (_gate)
         {
-            // The connection is closing, or FindDisplaced has just moved it between two owners.
+            // The connection is closing, or CountPassedOn has just moved it between two owners.
             if (place.Node.List != _strangers)
                 return place.HasEntered;
-            if (_entered < (long)limit + (owner == Administrators ? Reserve : 0))
+            if (_entered >= limit)
+                CountPassedOn();
+            // The reserve lies beyond the limit, so the administrators in it take no place from a tenant.
+            if (_entered < (long)limit + Reserve + (owner == Administrators ? 0 : Math.Min(ShareOf(Administrators), 0)))
             {
                 List(place, owner);
                 return true;
@@ -219,8 +222,8 @@ internal sealed partial class ClientAdmission(string kind, int limit, int spare,
         return displaced is not null;
     }
 
-    /// <summary>Returns the place that an owner may take while none is free; null if the owner has its share.</summary>
-    private Place? FindDisplaced(string owner, out string largest)
+    /// <summary>Moves each place that was passed on to the owner of its latest request.</summary>
+    private void CountPassedOn()
     {
         Place[] passedOn = [.. _passedOn];
         foreach (var place in passedOn)
@@ -228,7 +231,11 @@ internal sealed partial class ClientAdmission(string kind, int limit, int spare,
             Unlist(place);
             List(place, null);
         }
+    }
 
+    /// <summary>Returns the place that an owner may take while none is free; null if the owner has its share.</summary>
+    private Place? FindDisplaced(string owner, out string largest)
+    {
         var own = ShareOf(owner);
         var (other, most) = (owner, 0);
         foreach (var name in _owned.Keys)

@@ -52,7 +52,8 @@ public sealed class ClientAdmissionTests
             void Enter(int at, string owner)
             {
                 var counts = open.Select(c => c.Owner).OfType<string>().CountBy(name => name).ToDictionary();
-                var hasRoom = open[at].Owner is not null || counts.Values.Sum() < limit + (owner == Administrators ? Reserve : 0);
+                var reserved = owner == Administrators ? Reserve : Math.Min(counts.GetValueOrDefault(Administrators), Reserve);
+                var hasRoom = open[at].Owner is not null || counts.Values.Sum() < limit + reserved;
                 counts[Administrators] = counts.GetValueOrDefault(Administrators) - Reserve;
                 var (own, most) = (counts.GetValueOrDefault(owner), counts.Where(c => c.Key != owner).Select(c => c.Value).DefaultIfEmpty().Max());
                 var displaces = !hasRoom && most > 0 && most > own + 1;
@@ -98,11 +99,13 @@ public sealed class ClientAdmissionTests
         await log.ExpectAsync("the limit of 3 test connections is reached, and shop has the most");
     }
 
-    [Fact]
-    public void No_tenant_takes_a_place_of_the_administrators_reserve()
+    [Theory]
+    [InlineData("a", "b", Administrators, Administrators)]
+    [InlineData(Administrators, Administrators, "a", "b")]
+    public void The_reserve_of_the_administrators_lies_beyond_the_limit_and_no_tenant_takes_it(params string[] owners)
     {
         var admission = Create(2);
-        Assert.All(["a", "b", Administrators, Administrators], owner => Assert.True(admission.Accept(static () => { }).TryEnter(owner)));
+        Assert.All(owners, owner => Assert.True(admission.Accept(static () => { }).TryEnter(owner)));
         Assert.False(admission.Accept(static () => { }).TryEnter("c"));
     }
 
