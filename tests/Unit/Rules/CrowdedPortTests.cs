@@ -161,6 +161,39 @@ public sealed class CrowdedPortTests
         }
     }
 
+    [Fact]
+    public async Task Unread_chunks_and_long_keys_on_a_slow_network_cost_no_client_its_long_head()
+    {
+        await using var cluster = new RuleCluster { OpenFiles = 20_000 };
+        var node = await cluster.StartAsync();
+        var token = await cluster.Tenants.CreateTokenAsync(Greedy);
+        using var crowd = new Crowd(node, token, requiresToken: true);
+        var text = new string('k', 60_000);
+        for (var i = 0; i < 60; i++)
+        {
+            var refused = $"PUT {Path}/keys/k?ttlMs=bad HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n{text.Length:x}\r\n{text}\r\n0\r\n\r\n";
+            Assert.Contains("Connection: close", await crowd.AskAsync(await crowd.OpenAsync(Way.Http), refused), StringComparison.Ordinal);
+        }
+
+        var client = await crowd.OpenAsync(Way.Http);
+        for (var i = 0; i < 2; i++)
+        {
+            var stored = $"PUT {Path}/keys/k HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nv\r\n0\r\n\r\n";
+            Assert.StartsWith("HTTP/1.1 20", await crowd.AskAsync(client, stored, token), StringComparison.Ordinal);
+        }
+
+        var slow = new List<Socket>();
+        for (var i = 0; i < 60; i++)
+        {
+            slow.Add(await crowd.OpenAsync(Way.Http));
+            await slow[^1].SendAsync(Encoding.ASCII.GetBytes($"GET {Path}/keys/{text}"));
+        }
+
+        var answers = await Task.WhenAll(slow.Select(socket => crowd.AskAsync(socket, "k HTTP/1.1\r\n\r\n", token)));
+        // On a busy machine, a head can time out, or more of them can be open than the tenant's share holds.
+        Assert.All(answers, answer => Assert.Matches("^HTTP/1.1 (404|408|503)", answer));
+    }
+
     /// <summary>The connections of the greedy tenant, and those of the visitors. All end together.</summary>
     private sealed class Crowd(RuleNode node, string token, bool requiresToken) : IDisposable
     {

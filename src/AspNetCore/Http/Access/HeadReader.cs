@@ -8,8 +8,9 @@ namespace RaftKv.AspNetCore.Http;
 
 /// <summary>
 /// The input of an HTTP/1.1 connection, behind TLS. It measures each request head while Kestrel reads it. A long one counts for the strangers
-/// in <see cref="HeadMemory"/> until its owner is known, and ends the connection if they have their share (CrowdedPortTests).
+/// in <see cref="HeadMemory"/> until its owner is known. If they have their share, a head that needs a further read ends the connection.
 /// </summary>
+/// <remarks>Invariant: a head that has arrived is served or answered, and no body counts as a head (<c>CrowdedPortTests</c>).</remarks>
 internal sealed class HeadReader(ConnectionContext connection, HeadMemory memory) : PipeReader, IDuplexPipe, IDisposable
 {
     /// <summary>Longest head that strangers cannot keep from being read.</summary>
@@ -18,13 +19,10 @@ internal sealed class HeadReader(ConnectionContext connection, HeadMemory memory
     /// <summary>Longest target after which a connection stays open. Kestrel keeps the latest target of an idle connection.</summary>
     private const int ShortTarget = 8 << 10;
 
-    /// <summary>Kestrel's limits for line and headers. More bytes are the rest of a chunked body that no handler has read.</summary>
-    private const int LongestHead = (256 + 32) << 10;
-
     private readonly IDuplexPipe _transport = connection.Transport;
     private ReadOnlySequence<byte> _buffer;
     private MemoryAccount.Allotment? _held;
-    private ConnectionAbortedException? _refusal;
+    private bool _lacksRoom;
     private long _bodyLeft;
     private volatile bool _isInRequest;
 
@@ -76,10 +74,11 @@ internal sealed class HeadReader(ConnectionContext connection, HeadMemory memory
             return;
         }
 
-        var length = Math.Min(HeadLength + seen, LongestHead);
-        HeadLength = Math.Min(HeadLength + used, LongestHead);
-        if (length > ShortHead && !(_held ??= memory.BeginForStranger()).TryGrow(HeadMemory.TargetCopies * length))
-            connection.Abort(_refusal = new ConnectionAbortedException("The node has no memory for further long request heads."));
+        // Only a complete line is parsed, and so copied.
+        var unparsed = seen - used;
+        HeadLength += used;
+        _lacksRoom = HeadLength + unparsed > ShortHead
+            && !(_held ??= memory.BeginForStranger()).TryGrow((HeadMemory.TargetCopies * HeadLength) + unparsed);
     }
 
     public override void CancelPendingRead() => _transport.Input.CancelPendingRead();
@@ -95,16 +94,30 @@ internal sealed class HeadReader(ConnectionContext connection, HeadMemory memory
 
     public void Dispose() => ReleaseHead();
 
-    /// <summary>Kestrel would otherwise parse the bytes that the aborted connection has received already.</summary>
+    private static bool HasUnreadChunks(HttpRequest request) => request.Headers.TransferEncoding.Count > 0 && !request.CheckTrailersAvailable();
+
+    /// <summary>The end of unread chunks is unknown here, so the next head could not be measured.</summary>
+    private static Task CloseAfterUnreadChunks(object state)
+    {
+        if (state is HttpContext context && HasUnreadChunks(context.Request))
+            context.Response.Headers.Connection = "close";
+        return Task.CompletedTask;
+    }
+
     private void ThrowIfRefused()
     {
-        if (_refusal is not null)
-            throw _refusal;
+        if (!_lacksRoom)
+            return;
+        var refusal = new ConnectionAbortedException("The node has no memory for further long request heads.");
+        connection.Abort(refusal);
+        throw refusal;
     }
 
     private async Task ServeAsync(HttpContext context, RequestDelegate next)
     {
-        (_isInRequest, _bodyLeft) = (true, context.Request.ContentLength ?? 0);
+        (_isInRequest, _lacksRoom, _bodyLeft) = (true, false, context.Request.ContentLength ?? 0);
+        if (HasUnreadChunks(context.Request))
+            context.Response.OnStarting(CloseAfterUnreadChunks, context);
         if (HeadMemory.TargetLengthOf(context) > ShortTarget)
             context.Response.Headers.Connection = "close";
         try
@@ -114,6 +127,8 @@ internal sealed class HeadReader(ConnectionContext connection, HeadMemory memory
         finally
         {
             ReleaseHead();
+            if (HasUnreadChunks(context.Request))
+                _bodyLeft = long.MaxValue;
             (HeadLength, _isInRequest) = (0, false);
         }
     }
