@@ -22,9 +22,9 @@ public sealed partial class RuleTableTests
 
         using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false });
         http.DefaultRequestHeaders.Authorization = new("Bearer", root);
-        string[] paths = ["metrics", "v1/cluster", "v1/access", $"v1/tenants/{Shop}/keys/k?consistency=stale", "v1/failovers"];
+        string[] paths = ["metrics", "v1/cluster", "v1/access", "v1/encryption", $"v1/tenants/{Shop}/keys/k?consistency=stale", "v1/failovers"];
         var answers = await Task.WhenAll(paths.Select(path => http.GetAsync($"http://{node.Endpoints.Http}/{path}")));
-        Assert.Equal([200, 200, 200, 503, 503], answers.Select(answer => (int)answer.StatusCode));
+        Assert.Equal([200, 200, 200, 200, 503, 503], answers.Select(answer => (int)answer.StatusCode));
     }
 
     [SkippableFact]

@@ -11,6 +11,7 @@ internal static class EncryptionApi
     public static void Map(IEndpointRouteBuilder app, NodeEncryption encryption)
     {
         app.MapGet("/v1/encryption", (HttpContext context) => ApiResponse.WriteAsync(context, async () => await RunAsync(encryption.Describe)))
+            .WithMetadata(new RouteRights(RouteAccess.Administrator) { IsForDiagnosis = true })
             .WithMetadata(new RouteDescription("getEncryption", "Returns the keys that encrypt this node's data.", typeof(EncryptionDescription)));
         app.MapPost("/v1/encryption/rotate", (HttpContext context) => ApiResponse.WriteAsync(context, async () => await RunAsync(() =>
             encryption.Rotate() ? encryption.Describe()

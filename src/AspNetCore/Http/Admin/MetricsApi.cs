@@ -24,8 +24,8 @@ internal static class MetricsApi
         {
             await metrics.RefreshAsync(ReadTime);
             await HttpBody.WriteAsync(context, StatusCodes.Status200OK, Format, collector.Value.Report());
-        }).WithMetadata(new RouteRights(RouteAccess.Metrics) { IsForDiagnosis = true },
-            new RouteDescription("getMetrics", "Returns metrics for Prometheus.")
+        }).WithMetadata(new RouteRights(RouteAccess.Metrics) { IsForDiagnosis = true })
+        .WithMetadata(new RouteDescription("getMetrics", "Returns metrics for Prometheus.")
         {
             Answers = [new(StatusCodes.Status200OK, MediaType: Format)],
         });

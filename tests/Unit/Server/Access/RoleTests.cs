@@ -102,8 +102,8 @@ public sealed class RoleTests
     {
         using var fixture = new RespFixture(requiresToken: true, schedule: static item => item.Execute());
         var (tokens, attempts) = (await CreateTokensAsync(fixture.Tenants), new List<Attempt>());
-        foreach (var (command, role, isInMulti) in from command in Commands from role in Roles from isInMulti in (bool[])[false, true]
-            select (command, role, isInMulti))
+        var cases = from command in Commands from role in Roles from isInMulti in (bool[])[false, true] select (command, role, isInMulti);
+        foreach (var (command, role, isInMulti) in cases)
         {
             using var client = fixture.Connect();
             if (role != "none")
