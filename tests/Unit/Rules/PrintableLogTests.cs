@@ -39,6 +39,7 @@ public sealed partial class PrintableLogTests
     [InlineData("own removal", "not sufficient for DELETE /v1/tokens/(token)")]
     [InlineData("revocation", "DELETE /v1/tenants/(token)/tokens: 404")]
     [InlineData("drop", "DELETE /v1/tenants/%20(token)?id=0123456789abcdef0123456789abcdef: 400")]
+    [InlineData("parameter", "DELETE /v1/tenants/shop?access_token=(token): 204")]
     [InlineData("creation", "\"(token)\"}: 400")]
     [InlineData("import", "/import: 40")]
     public async Task A_token_in_the_place_of_a_name_and_a_refused_value_reach_no_log(string request, string logged)
@@ -63,6 +64,7 @@ public sealed partial class PrintableLogTests
         {
             "revocation" => http.DeleteAsync(new Uri($"http://{node.Endpoints.Http}/v1/tenants/{secret}/tokens")),
             "drop" => http.DeleteAsync(new Uri($"http://{node.Endpoints.Http}/v1/tenants/%20{secret}?id=0123456789abcdef0123456789abcdef")),
+            "parameter" => http.DeleteAsync(new Uri($"http://{node.Endpoints.Http}/v1/tenants/shop?access_token={secret}")),
             "creation" => http.PostAsync(new Uri($"http://{node.Endpoints.Http}/v1/tokens"), creation),
             "removal" or "own removal" => http.DeleteAsync(new Uri($"http://{node.Endpoints.Http}/v1/tokens/{secret}")),
             "import" => http.PostAsync(new Uri($"http://{node.Endpoints.Http}/v1/tenants/shop/import"), lines),

@@ -44,9 +44,9 @@ internal sealed partial class ActionLog(AdministrationLog log)
         if (isOfTenant && !RequestNotes.IsPartlyDone(context)
             && context.Response.StatusCode is >= StatusCodes.Status400BadRequest and < StatusCodes.Status499ClientClosedRequest)
             return;
-        var body = RequestNotes.FindBody(context) is { } kept ? $" {Encoding.UTF8.GetString(kept)}" : "";
+        var body = RequestNotes.FindBody(context) is { } kept ? $" {HideTokens(Encoding.UTF8.GetString(kept))}" : "";
         var problem = RequestNotes.FindProblem(context) is { } code ? $" {Problem.NameOf(code)}" : "";
-        var action = problem.Length == 0 ? Describe(hasSucceeded: true) + body : Describe(hasSucceeded: false) + HideTokens(body);
+        var action = Describe(hasSucceeded: problem.Length == 0 && !context.RequestAborted.IsCancellationRequested) + body;
         var result = context.RequestAborted.IsCancellationRequested ? "the client disconnected before the end"
             : $"{context.Response.StatusCode}{problem}";
         log.Add(role, AddressOf(context), action.Length > MaxCharacters ? $"{action[..MaxCharacters]}..." : action, result);
@@ -57,7 +57,7 @@ internal sealed partial class ActionLog(AdministrationLog log)
         AuditAction? Begin() => log.Trail?.Begin(who, AddressOf(context), NameOf(endpoint), Describe(hasSucceeded: false));
 
         // A token that an operator has chosen has no known form, and its likeliest wrong place is the name of a token.
-        string Describe(bool hasSucceeded) => hasSucceeded ? $"{request.Method} {request.Path}{request.QueryString}"
+        string Describe(bool hasSucceeded) => hasSucceeded ? $"{request.Method} {request.Path}{HideTokens($"{request.QueryString}")}"
             : NameOf(endpoint) == "removeToken" ? RouteOf(context)
             : RequestOf(context) + HideTokens($"{request.QueryString}");
     }
