@@ -194,6 +194,18 @@ public sealed class CrowdedPortTests
         Assert.All(answers, answer => Assert.Matches("^HTTP/1.1 (404|408|503)", answer));
     }
 
+    [Fact]
+    public async Task Empty_lines_before_a_request_count_no_more_than_the_longest_head()
+    {
+        await using var cluster = new RuleCluster { OpenFiles = 20_000 };
+        var node = await cluster.StartAsync();
+        var token = await cluster.Tenants.CreateTokenAsync(Greedy);
+        using var crowd = new Crowd(node, token, requiresToken: true);
+        var watch = $"{new string('\n', 5_000_000)}GET {Path}/watch HTTP/1.1\r\n\r\n";
+        for (var i = 0; i < 4; i++)
+            Assert.StartsWith("HTTP/1.1 200", await crowd.AskAsync(await crowd.OpenAsync(Way.Http), watch, token), StringComparison.Ordinal);
+    }
+
     /// <summary>The connections of the greedy tenant, and those of the visitors. All end together.</summary>
     private sealed class Crowd(RuleNode node, string token, bool requiresToken) : IDisposable
     {

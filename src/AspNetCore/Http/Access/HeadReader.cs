@@ -19,6 +19,9 @@ internal sealed class HeadReader(ConnectionContext connection, HeadMemory memory
     /// <summary>Longest target after which a connection stays open. Kestrel keeps the latest target of an idle connection.</summary>
     private const int ShortTarget = 8 << 10;
 
+    /// <summary>Kestrel's limits for line and headers. More bytes are empty lines before a request, which it does not keep.</summary>
+    private const int LongestHead = (256 + 32) << 10;
+
     private readonly IDuplexPipe _transport = connection.Transport;
     private ReadOnlySequence<byte> _buffer;
     private MemoryAccount.Allotment? _held;
@@ -76,7 +79,7 @@ internal sealed class HeadReader(ConnectionContext connection, HeadMemory memory
 
         // Only a complete line is parsed, and so copied.
         var unparsed = seen - used;
-        HeadLength += used;
+        HeadLength = Math.Min(HeadLength + used, LongestHead);
         _lacksRoom = HeadLength + unparsed > ShortHead
             && !(_held ??= memory.BeginForStranger()).TryGrow((HeadMemory.TargetCopies * HeadLength) + unparsed);
     }
@@ -129,6 +132,8 @@ internal sealed class HeadReader(ConnectionContext connection, HeadMemory memory
             ReleaseHead();
             if (HasUnreadChunks(context.Request))
                 _bodyLeft = long.MaxValue;
+            else if (context.Request.Headers.TransferEncoding.Count > 0 && !_buffer.IsEmpty)
+                _bodyLeft = 1; // Kestrel has parsed the last chunk, and has yet to consume its buffer.
             (HeadLength, _isInRequest) = (0, false);
         }
     }
