@@ -170,6 +170,9 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
         var answer = await _reads.TrySendAsync(group, kind, encode, owner, cancellationToken).ConfigureAwait(false);
         if (!answer.IsCompleted)
             throw answer.Refusal!.ToException($"Group {group} could not be read: {answer.Reason}.");
+        // A replica that its group has removed gets no entries, and stays until the change of the group ends. A member answers in its place.
+        if (kind == OperationKind.StaleRead && answer.Result.Status == ResultStatus.NotFound && (CutEnd)answer.Result.Body[0] == CutEnd.Unknown)
+            return await AskAsync(group, OperationKind.Read, encode, owner, cancellationToken).ConfigureAwait(false);
         return answer.Result.Status switch
         {
             ResultStatus.Ok or ResultStatus.Compacted => answer,
