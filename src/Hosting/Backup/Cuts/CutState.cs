@@ -172,20 +172,26 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
             throw answer.Refusal!.ToException($"Group {group} could not be read: {answer.Reason}.");
         // A replica that its group has removed gets no entries, and stays until the change of the group ends. A member answers in its place.
         if (kind == OperationKind.StaleRead && answer.Result.Status == ResultStatus.NotFound && (CutEnd)answer.Result.Body[0] == CutEnd.Unknown)
-            return await AskAsync(group, OperationKind.Read, encode, owner, cancellationToken).ConfigureAwait(false);
+        {
+            answer = await _reads.TrySendAsync(group, OperationKind.Read, encode, owner, cancellationToken).ConfigureAwait(false);
+            if (!answer.IsCompleted)
+                throw Ended(CutEnd.Unknown);
+        }
+
         return answer.Result.Status switch
         {
             ResultStatus.Ok or ResultStatus.Compacted => answer,
-            ResultStatus.NotFound => throw new CutException((CutEnd)answer.Result.Body[0] switch
-            {
-                CutEnd.NoSpace => $"The cut of group {group} has ended because a disk is nearly full. Free some space and start again.",
-                CutEnd.NoMemory => $"The cut of group {group} has ended because its node is short of memory. Start again with fewer writes.",
-                CutEnd.Idle => $"The cut of group {group} has ended because nothing was read for two minutes. Start again.",
-                _ => $"The cut of group {group} is no longer open. Its node was restarted or replaced its data, or its replicas differ. "
-                    + "Start again.",
-            }),
+            ResultStatus.NotFound => throw Ended((CutEnd)answer.Result.Body[0]),
             var status => throw new CutException($"Group {group} could not be read: {status}."),
         };
+
+        CutException Ended(CutEnd reason) => new(reason switch
+        {
+            CutEnd.NoSpace => $"The cut of group {group} has ended because a disk is nearly full. Free some space and start again.",
+            CutEnd.NoMemory => $"The cut of group {group} has ended because its node is short of memory. Start again with fewer writes.",
+            CutEnd.Idle => $"The cut of group {group} has ended because nothing was read for two minutes. Start again.",
+            _ => $"The cut of group {group} is no longer open. Its node was restarted or replaced its data, or its replicas differ. Start again.",
+        });
     }
 }
 
