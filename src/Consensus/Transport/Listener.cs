@@ -186,7 +186,7 @@ internal sealed class Listener : IAsyncDisposable
     /// </summary>
     private void LogRefusal(Connection connection, RefusalException refusal)
     {
-        var level = LogLevel.Warning;
+        var level = refusal.IsDoubtful ? LogLevel.Debug : LogLevel.Warning;
         lock (_gate)
         {
             var now = Environment.TickCount64;

@@ -20,6 +20,9 @@ internal sealed class RefusalException(RefusalCode code, string sentence, bool b
     /// <summary>Fault of this node that the check revealed, expressed as the peer's refusal; null if there is none.</summary>
     public RefusalCode? OwnFault { get; init; }
 
+    /// <summary>True if the reason holds only if the other side still waits for the answer. This node then gives no warning.</summary>
+    public bool IsDoubtful { get; init; }
+
     public bool IsByPeer { get; } = byOther;
 
     /// <summary>True if another attempt cannot succeed without a change by an operator.</summary>

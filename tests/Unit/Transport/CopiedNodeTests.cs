@@ -34,6 +34,7 @@ public sealed class CopiedNodeTests
         var sentence = $"node 2 (n2) is already running, at 127.0.0.1:{two.Port}: this is another process with a copy of its data "
             + $"directory; {WayOut}";
         Assert.Equal([$"refused 1: {sentence}", $"refused 3: {sentence}"], refusals.Order());
+        await three.Logger.ExpectAsync("Warning: refused", sentence);
         foreach (var node in new[] { one, two, three })
         {
             Assert.StartsWith("connected", await node.Handler.NextAsync(), StringComparison.Ordinal);
@@ -56,6 +57,10 @@ public sealed class CopiedNodeTests
         TestNode.Start(clone);
         Assert.StartsWith("refused 3: node 1 (n1) is already running", await clone.Handler.NextAsync(), StringComparison.Ordinal);
         three.Handler.ExpectNothingMore();
+        // An attempt that the original has given up looks the same, so only the clone warns.
+        await clone.Logger.ExpectAsync("is already running");
+        Assert.All(three.Logger.Lines.Where(line => line.Contains("is already running", StringComparison.Ordinal)),
+            line => Assert.StartsWith("Debug", line, StringComparison.Ordinal));
         await original.DisposeAsync();
         await three.Handler.ExpectAsync("disconnected 1", "connected 1");
     }

@@ -154,7 +154,11 @@ internal sealed class HandshakeRules(OwnIdentity own, IPeerRegistry registry, Pe
         new(
             start.Counter < holder.Start.Counter ? RefusalCode.Replaced : RefusalCode.InUse,
             $"{other.DisplayName} is already running{(holder.Address.Length == 0 ? "" : $", at {holder.Address}")}: "
-                + $"this is another process with a copy of its data directory; {Advice.Rejoin}");
+                + $"this is another process with a copy of its data directory; {Advice.Rejoin}")
+        {
+            // After a pause, this node also reads the hellos that the connected process has given up. A clone logs the refusal itself.
+            IsDoubtful = start == holder.Start,
+        };
 
     /// <summary>
     /// Creates the refusal for a directory that lacks a start which the peer remembers. If the peer was connected to
