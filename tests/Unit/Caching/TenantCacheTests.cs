@@ -116,8 +116,9 @@ public sealed class TenantCacheTests : IAsyncLifetime
         await a.Hybrid.SetAsync("k", "1", tags: ["tag"]);
         await b.Hybrid.SetAsync("k", "of b");
         await RollBackAsync(backup);
-        await Wait.UntilAsync(async () => await GetCopyAsync(a) is null);
-        Assert.Equal(("100", "of b"), (await GetAsync(a), await GetCopyAsync(b)));
+        // The copies go a moment before their cache, which still has the later time of the tag.
+        await Wait.UntilAsync(() => CountOf(instance) == 1);
+        Assert.Equal((null, "100", "of b"), (await GetCopyAsync(a), await GetAsync(a), await GetCopyAsync(b)));
     }
 
     [ApiFact]
