@@ -62,7 +62,7 @@ internal sealed partial class FailureHandler(IServiceProvider application) : IEx
         };
     }
 
-    /// <summary>True if the failure goes on until somebody makes room or repairs the cluster.</summary>
+    /// <summary>True if the failure goes on until an operator makes room or repairs the cluster.</summary>
     private static bool Lasts(Exception failure) => failure
         is QuotaExceededException { Quota: not TenantQuota.Operations }
         or UnavailableException { Cause: UnavailableCause.DiskFull or UnavailableCause.NoMemory or UnavailableCause.Fault };

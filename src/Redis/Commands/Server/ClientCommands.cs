@@ -74,7 +74,7 @@ internal static class ClientCommands
     /// <summary>CLIENT LIST [TYPE normal|master|replica|pubsub] [ID id ...]</summary>
     public static void List(RespSession session, RespArguments a)
     {
-        // Where no token is required, anybody who connects is an operator until it enters another tenant.
+        // Where no token is required, each client is an operator until it enters another tenant.
         var seesAll = session.Grant is { IsAdministrator: true } || (!session.Server.RequiresToken && session.TenantId == 0);
         var clients = session.Clients.Sessions.Where(s => seesAll || (!s.NeedsAuthentication && s.ChannelScope == session.ChannelScope));
         if (a.Count == 4 && a.Is(2, "TYPE"u8))
