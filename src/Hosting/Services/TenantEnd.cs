@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Hosting;
@@ -8,21 +9,29 @@ internal static class TenantEnd
 {
     private const long LookupInterval = 5 * TimeSpan.MillisecondsPerSecond;
 
-    /// <summary>Returns true after the drop of the tenant, and false if the first look-up has found no tenant with its name.</summary>
+    /// <summary>
+    /// Returns true after the drop of the tenant, or when a restore gives it the data of a namesake. Returns false if the first look-up has
+    /// found no tenant with its name.
+    /// </summary>
     public static async Task<bool> WaitAsync(CurrentTenant current, CancellationToken cancellationToken)
     {
         var tenant = current.Tenant.Client;
-        while (!tenant.Dropped.IsCancellationRequested
+        CancellationToken replaced = default;
+        while (!HasEnded()
             && await tenant.WaitForRoutesAsync(tenant.Keys.Layout, cancellationToken).ConfigureAwait(false) is not { Kind: RefusalKind.NoTenant })
         {
-            // Only a node hears of a drop. The look-ups of all waiters come at the same moments, so that they share their reads.
+            if (!replaced.CanBeCanceled && tenant.Dropped.CanBeCanceled && tenant.Keys.ByName is TenantRouter router)
+                replaced = router.OriginChanged;
+            // Only a node hears of a change. The look-ups of all waiters come at the same moments, so that they share their reads.
             var pause = tenant.Dropped.CanBeCanceled && !tenant.Context.IsRemote
                 ? TimeSpan.FromDays(1) : TimeSpan.FromMilliseconds(LookupInterval - (tenant.WallNow % LookupInterval));
-            using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, tenant.Dropped);
-            await tenant.Clock.DelayAsync(pause, either.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            using var any = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, tenant.Dropped, replaced);
+            await tenant.Clock.DelayAsync(pause, any.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellationToken.ThrowIfCancellationRequested();
         }
 
-        return tenant.Dropped.IsCancellationRequested;
+        return HasEnded();
+
+        bool HasEnded() => tenant.Dropped.IsCancellationRequested || replaced.IsCancellationRequested;
     }
 }

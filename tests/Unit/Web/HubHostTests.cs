@@ -80,6 +80,44 @@ public sealed class HubHostTests
         Assert.Equal(7, (int?)(await late.ReadAsync())["type"]);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_connection_outlasts_the_rollback_of_its_tenant_and_ends_with_the_restore_of_a_namesake(bool isClient)
+    {
+        await using var cluster = await PatientCluster.StartAsync(2);
+        var node = cluster.Nodes[1].Node;
+        await (await node.Tenants.CreateAsync("a")).PutAsync("price", "former");
+        var former = await BackupAsync();
+        await node.Tenants.DropAsync("a");
+        await (await node.Tenants.CreateAsync("a")).PutAsync("price", "own");
+        var own = await BackupAsync();
+        await using var app = await StartAsync(
+            services => _ = isClient ? services.AddRaftKvClient(cluster.CreateClient()) : services.AddRaftKv(cluster.Nodes[0]), !isClient);
+        using var first = await ConnectAsync(app, "prices", "a", HttpTransportType.WebSockets);
+        Assert.Equal("own", await first.InvokeAsync(nameof(Prices.Read)));
+        await RestoreAsync(own);
+        Assert.Equal("own", await first.InvokeAsync(nameof(Prices.Read)));
+
+        await RestoreAsync(former);
+        Assert.Equal(7, (int?)(await first.ReadAsync())["type"]);
+        using var second = await ConnectAsync(app, "prices", "a", HttpTransportType.WebSockets);
+        Assert.Equal("former", await second.InvokeAsync(nameof(Prices.Read)));
+        await RestoreAsync(former);
+        Assert.Equal("former", await second.InvokeAsync(nameof(Prices.Read)));
+        await RestoreAsync(own);
+        Assert.Equal(7, (int?)(await second.ReadAsync())["type"]);
+
+        async Task<byte[]> BackupAsync()
+        {
+            using var stream = new MemoryStream();
+            await node.BackupAsync(stream, new() { Tenants = ["a"] });
+            return stream.ToArray();
+        }
+
+        Task RestoreAsync(byte[] backup) => node.RestoreAsync(new MemoryStream(backup), new() { Tenants = ["a"], Replace = true });
+    }
+
     [Fact]
     public async Task A_refresh_of_the_login_keeps_the_tenant_and_is_refused_for_another_customer()
     {

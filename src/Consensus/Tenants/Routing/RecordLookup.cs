@@ -23,11 +23,18 @@ internal sealed class RecordLookup(TenantRouter router, RouterWork work, Partiti
     private ulong _revision;
     private bool _isReading;
 
+    // The origin in the latest record, and the signal of its next change.
+    private string? _origin;
+    private volatile CancellationTokenSource _originChanged = new();
+
     // The reason for timeouts while the node creates the tenant; otherwise null.
     private volatile string? _creation;
 
     /// <summary>True if the record may be outdated. The router then reads the record, even if no caller waits.</summary>
     public bool IsInDoubt { get; set; }
+
+    /// <inheritdoc cref="TenantRouter.OriginChanged"/>
+    public CancellationToken OriginChanged => _originChanged.Token;
 
     public bool HasRefreshes => _refreshes.Count > 0;
 
@@ -61,6 +68,12 @@ internal sealed class RecordLookup(TenantRouter router, RouterWork work, Partiti
         if (revision <= _revision || node.Awaited is not null)
             return;
         _revision = revision;
+        if (record.Origin != _origin)
+        {
+            work.Add(_originChanged.Cancel);
+            (_origin, _originChanged) = (record.Origin, new());
+        }
+
         node.OnRecord?.Invoke(router.Name, record);
         queues.SetRecord(record);
         node.SetKnown(router, true);

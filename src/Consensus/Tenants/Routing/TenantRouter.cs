@@ -54,6 +54,9 @@ internal sealed class TenantRouter : IKeyRouter
 
     public RouteTable Table => _queues.Table;
 
+    /// <summary>Fires at the next record with another <see cref="TenantRecord.Origin"/>. Callbacks can run on a shard's thread.</summary>
+    public CancellationToken OriginChanged => _lookup.OriginChanged;
+
     public int Partitions => Table.Slots.Count;
 
     public KeyLayout? Layout => Table.Layout;
