@@ -93,7 +93,9 @@ internal sealed class MappedNode
             new AdministrationLog(loggers.CreateLogger(LogCategories.Administration), GuardedTime.Instance) { Trail = _node.Audit });
         var view = NodeView.Of(_node, rule.Administrators);
         var app = new ApplicationBuilder(services);
-        var budget = DescriptorBudget.OfProcess() with { HttpConnections = _node.Options.HttpConnections };
+        // Tests register a budget, because they cannot fill that of the process.
+        var process = _application.GetService<DescriptorBudget>() ?? DescriptorBudget.OfProcess();
+        var budget = process with { HttpConnections = _node.Options.HttpConnections };
         var admission = RequestAdmission.ForApplication(
             budget.MaxMappedRequests, new HeadMemory(budget.MemoryBytes), loggers.CreateLogger(LogCategories.Clients), GuardedTime.Instance);
         HttpApi.UseMiddleware(app, view, log, browsers: null, StartTokenGuard(rule, log, loggers), admission.RunAsync);

@@ -129,6 +129,18 @@ public sealed class ClientAdmissionTests
     }
 
     [Fact]
+    public async Task Without_descriptors_a_new_connection_replaces_a_stranger_also_below_the_limit_and_never_a_client()
+    {
+        var admission = new ClientAdmission("test", 10, Spare, NullLogger.Instance, new WaitClock { Skips = true });
+        var closed = new List<int>();
+        Assert.True(admission.Accept(() => closed.Add(1)).TryEnter("shop"));
+        Assert.Null(await admission.AcceptAsync(static () => { }, lacksDescriptors: true));
+        await admission.AcceptAsync(() => closed.Add(2));
+        Assert.NotNull(await admission.AcceptAsync(static () => { }, lacksDescriptors: true));
+        Assert.Equal([2], closed);
+    }
+
+    [Fact]
     public async Task A_backlog_of_silent_connections_passes_in_seconds_and_the_next_strangers_have_their_full_time()
     {
         var clock = new WaitClock { Skips = true };

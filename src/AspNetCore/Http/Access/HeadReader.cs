@@ -133,7 +133,7 @@ internal sealed class HeadReader(ConnectionContext connection, HeadMemory memory
             if (HasUnreadChunks(context.Request))
                 _bodyLeft = long.MaxValue;
             else if (context.Request.Headers.TransferEncoding.Count > 0 && !_buffer.IsEmpty)
-                _bodyLeft = 1; // Kestrel has parsed the last chunk, and has yet to consume its buffer.
+                _bodyLeft = 1; // Kestrel has parsed the last chunk, but consumes its buffer only when all data in it is read.
             (HeadLength, _isInRequest) = (0, false);
         }
     }
