@@ -46,7 +46,7 @@ internal static class HttpApi
         if (tokens is not null)
             app.Use(tokens.RunAsync);
         app.Use(admission);
-        app.Use(new ActionLog(log).RunAsync);
+        app.Use(new ActionLog(log, node.Tenants, node.Describe).RunAsync);
         app.Use(IgnoredInput.RunAsync);
         if (node.Tenants is { } tenants)
             app.Use((context, next) => OutcomeApi.AddReceiptAsync(context, next, tenants.Parts.Receipts));

@@ -5,6 +5,9 @@ namespace RaftKv.Server.Listeners;
 /// <summary>Writes logs to standard error, one line for each entry. Standard output is for results that scripts read.</summary>
 internal static class ConsoleLogging
 {
+    /// <summary>The parts of Kestrel that log nothing of a request.</summary>
+    private static readonly string[] ConnectionSources = ["Connections", "Transport", "Https"];
+
     /// <param name="isJson">True for a JSON object in each line.</param>
     public static void Add(ILoggingBuilder logging, LogLevel level, bool isJson)
     {
@@ -20,8 +23,10 @@ internal static class ConsoleLogging
             o.QueueFullMode = ConsoleLoggerQueueFullMode.DropWrite;
         });
         logging.SetMinimumLevel(level);
-        // Below this level Kestrel logs each request.
-        logging.AddFilter("Microsoft", level == LogLevel.Trace || level > LogLevel.Warning ? level : LogLevel.Warning);
+        // Below this level ASP.NET Core logs the paths of requests, and quotes invalid lines and headers. Each of them can have a token.
+        logging.AddFilter("Microsoft", level > LogLevel.Warning ? level : LogLevel.Warning);
+        foreach (var source in level == LogLevel.Trace ? ConnectionSources : [])
+            logging.AddFilter($"Microsoft.AspNetCore.Server.Kestrel.{source}", level);
         // The command reports a port in use in one line; these loggers would add a stack trace.
         logging.AddFilter("Microsoft.Extensions.Hosting", LogLevel.None);
         logging.AddFilter("Microsoft.AspNetCore.Hosting", LogLevel.None);

@@ -29,7 +29,7 @@ internal sealed partial class CollectorLog(string collector, ILogger logger) : E
             if (rejected == 0)
                 OnSuccess(_rejecting, address);
             else if (_rejecting.Add(address))
-                LogRejected(rejected, address, reason.Length == 0 ? "it gives no reason" : reason);
+                LogRejected(rejected, WithoutQuery(address), reason.Length == 0 ? "it gives no reason" : reason);
         }
     }
 
@@ -53,15 +53,18 @@ internal sealed partial class CollectorLog(string collector, ILogger logger) : E
             if (eventData.EventName == "ExportSuccess")
                 OnSuccess(_failed, address);
             else if (eventData.Level <= EventLevel.Warning && _failed.Add(address) && _failed.Count == 1)
-                LogRefused(address, ReasonOf(eventData));
+                LogRefused(WithoutQuery(address), ReasonOf(eventData));
         }
     }
 
     private void OnSuccess(HashSet<string> troubled, string address)
     {
         if (troubled.Remove(address) && _failed.Count == 0 && _rejecting.Count == 0)
-            LogReached(collector);
+            LogReached(WithoutQuery(collector));
     }
+
+    /// <summary>Some collectors take their access key in the query.</summary>
+    private static string WithoutQuery(string address) => address.Split('?')[0];
 
     /// <summary>Returns the reason in one line.</summary>
     private static string ReasonOf(EventWrittenEventArgs failure)

@@ -81,7 +81,8 @@ internal sealed class AccessGuard(
 
         if (grant is null || !RouteRights.Allows(grant, access, tenant))
         {
-            await (signIn?.Expired is { } expired ? RefuseExpiredAsync(context, expired) : RefuseAsync(context, access, grant));
+            var path = await new LoggedRequest(context, signIn is null ? null : tenants).DescribePathAsync();
+            await (signIn?.Expired is { } expired ? RefuseExpiredAsync(context, path, expired) : RefuseAsync(context, path, access, grant));
             return;
         }
 
@@ -97,9 +98,9 @@ internal sealed class AccessGuard(
     private static string? TenantOf(HttpContext context, RouteAccess access) =>
         access is RouteAccess.ReadTenant or RouteAccess.WriteTenant ? context.Request.RouteValues["name"] as string : null;
 
-    private Task RefuseAsync(HttpContext context, RouteAccess access, TokenGrant? grant)
+    private Task RefuseAsync(HttpContext context, string request, RouteAccess access, TokenGrant? grant)
     {
-        var (tenant, request) = (TenantOf(context, access), ActionLog.RequestOf(context));
+        var tenant = TenantOf(context, access);
         // A tenant's token at another tenant tells nothing about its role.
         if (grant is not null && (tenant is null || grant.AdmitsTo(tenant) || !TokenRoles.NeedsTenant(grant.Role)))
         {
@@ -112,7 +113,7 @@ internal sealed class AccessGuard(
 
         var hasToken = TokenHeader.TokenOf(context.Request) is not null;
         if (hasToken)
-            log.AddRefusal(ActionLog.AddressOf(context), ActionLog.RouteOf(context), grant?.Name);
+            log.AddRefusal(ActionLog.AddressOf(context), request, grant?.Name);
         context.Response.Headers.WWWAuthenticate = hasToken ? InvalidToken : "Bearer realm=\"RaftKv\"";
         if (tenant is not null)
         {
@@ -128,9 +129,9 @@ internal sealed class AccessGuard(
             $"{problem} {administrators.Place}; set RAFTKV_TOKEN for raftkv, or send it in the header 'Authorization: Bearer TOKEN'");
     }
 
-    private Task RefuseExpiredAsync(HttpContext context, TokenGrant expired)
+    private Task RefuseExpiredAsync(HttpContext context, string request, TokenGrant expired)
     {
-        log.AddRefusal(ActionLog.AddressOf(context), ActionLog.RequestOf(context), expired.Name, expired.DescribeEnd());
+        log.AddRefusal(ActionLog.AddressOf(context), request, expired.Name, expired.DescribeEnd());
         context.Response.Headers.WWWAuthenticate = InvalidToken;
         return TokenHeader.RefuseAsync(context, $"{expired.DescribeEnd()}; create another one with 'raftkv token create'");
     }

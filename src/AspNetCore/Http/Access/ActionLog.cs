@@ -1,6 +1,5 @@
-using System.Text;
-using System.Text.RegularExpressions;
 using RaftKv.Hosting.Audit;
+using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Redis.Audit;
 
@@ -8,13 +7,11 @@ namespace RaftKv.AspNetCore.Http;
 
 /// <summary>
 /// Logs each request that changes the cluster, its members, its tenants or their queues, or deletes a range. Other requests for keys
-/// are not logged.
+/// are not logged. <see cref="LoggedRequest"/> decides which parts of a request appear.
 /// </summary>
 /// <remarks>Invariant: of a refusal only the code is logged, because its sentence can quote a value (<c>PrintableLogTests</c>).</remarks>
-internal sealed partial class ActionLog(AdministrationLog log)
+internal sealed class ActionLog(AdministrationLog log, TenantDirectory? tenants, Func<ClusterDescription> cluster)
 {
-    private const int MaxCharacters = 500;
-
     public async Task RunAsync(HttpContext context, RequestDelegate next)
     {
         var request = context.Request;
@@ -29,7 +26,8 @@ internal sealed partial class ActionLog(AdministrationLog log)
         var isOfTenant = AuditTrail.IsTenantAction(NameOf(endpoint));
         var (who, role) = AccessGuard.GrantOf(context) is not { } grant ? ("client", "client")
             : (grant.Name, isOfTenant ? $"client '{grant.Name}'" : grant.Hash is not null ? "administrator" : $"administrator '{grant.Name}'");
-        var began = isOfTenant ? null : Begin();
+        var logged = new LoggedRequest(context, tenants, cluster);
+        var began = isOfTenant ? null : Begin(await logged.DescribeAsync(isAccepted: false));
         AuditTrail.SetRecorded();
         try
         {
@@ -37,45 +35,29 @@ internal sealed partial class ActionLog(AdministrationLog log)
         }
         catch
         {
-            (began ?? Begin())?.End("the node failed to answer");
+            (began ?? Begin(await DescribeAsync(hasSucceeded: false)))?.End("the node failed to answer");
             throw;
         }
 
         if (isOfTenant && !RequestNotes.IsPartlyDone(context)
             && context.Response.StatusCode is >= StatusCodes.Status400BadRequest and < StatusCodes.Status499ClientClosedRequest)
             return;
-        var body = RequestNotes.FindBody(context) is { } kept ? $" {HideTokens(Encoding.UTF8.GetString(kept))}" : "";
         var problem = RequestNotes.FindProblem(context) is { } code ? $" {Problem.NameOf(code)}" : "";
-        var action = Describe(hasSucceeded: problem.Length == 0 && !context.RequestAborted.IsCancellationRequested) + body;
         var result = context.RequestAborted.IsCancellationRequested ? "the client disconnected before the end"
             : $"{context.Response.StatusCode}{problem}";
-        log.Add(role, AddressOf(context), action.Length > MaxCharacters ? $"{action[..MaxCharacters]}..." : action, result);
-        (began ?? Begin())?.End(result, action);
+        var action = await DescribeAsync(hasSucceeded: problem.Length == 0 && !context.RequestAborted.IsCancellationRequested);
+        log.Add(role, AddressOf(context), action, result);
+        (began ?? Begin(action))?.End(result, action);
 
         string NameOf(Endpoint route) => route.Metadata.GetMetadata<RouteDescription>()?.Name ?? request.Method;
 
-        AuditAction? Begin() => log.Trail?.Begin(who, AddressOf(context), NameOf(endpoint), Describe(hasSucceeded: false));
+        AuditAction? Begin(string detail) => log.Trail?.Begin(who, AddressOf(context), NameOf(endpoint), detail);
 
-        // A token that an operator has chosen has no known form, and its likeliest wrong place is the name of a token.
-        string Describe(bool hasSucceeded) => hasSucceeded ? $"{request.Method} {request.Path}{HideTokens($"{request.QueryString}")}"
-            : NameOf(endpoint) == "removeToken" ? RouteOf(context)
-            : RequestOf(context) + HideTokens($"{request.QueryString}");
+        // A tenant accepts any text as a bound or as a queue's name, and the record must name the range of a deletion that broke off.
+        async Task<string> DescribeAsync(bool hasSucceeded) =>
+            await logged.DescribeAsync(hasSucceeded || (isOfTenant && await logged.IsKnownAsync($"{request.RouteValues["name"]}")));
     }
-
-    /// <summary>Returns the method and the pattern of a request's route, for a request whose path may have a token of any form.</summary>
-    public static string RouteOf(HttpContext context) =>
-        $"{context.Request.Method} {(context.GetEndpoint() as RouteEndpoint)?.RoutePattern.RawText ?? "an unknown path"}";
-
-    /// <summary>Returns the method and the path of a request that has not succeeded. A token can stand in the place of any name.</summary>
-    public static string RequestOf(HttpContext context) => $"{context.Request.Method} {HideTokens($"{context.Request.Path}")}";
 
     public static string AddressOf(HttpContext context) =>
         new System.Net.IPEndPoint(context.Connection.RemoteIpAddress ?? System.Net.IPAddress.None, context.Connection.RemotePort).ToString();
-
-    /// <summary>Replaces each word that has the form of a token of the cluster. A GUID or a hash has only hexadecimal digits, and stays.</summary>
-    private static string HideTokens(string text) => EscapeOrWord().Replace(text, static match =>
-        TenantTokens.HasGeneratedForm(Encoding.ASCII.GetBytes(match.Value)) && !match.Value.All(char.IsAsciiHexDigit) ? "(token)" : match.Value);
-
-    [GeneratedRegex(@"%[0-9A-Fa-f]{2}|\\u[0-9A-Fa-f]{4}|\\.|[A-Za-z0-9_-]+")]
-    private static partial Regex EscapeOrWord();
 }

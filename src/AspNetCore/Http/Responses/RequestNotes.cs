@@ -7,7 +7,7 @@ internal static class RequestNotes
 {
     private static readonly object BodyKey = new(), ProblemKey = new(), UnknownWriteKey = new(), WriteRoleKey = new(), PartlyDoneKey = new();
 
-    /// <summary>Stores the body of a request for the log. Requests of administrators contain no tokens.</summary>
+    /// <summary>Stores the body of a request for the log.</summary>
     public static void SetBody(HttpContext context, byte[] body) => context.Items[BodyKey] = body;
 
     /// <summary>Stores the code of a refusal for the log. Its sentence can quote a value.</summary>
