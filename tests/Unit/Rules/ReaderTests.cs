@@ -204,6 +204,10 @@ public sealed class ReaderTests : IAsyncLifetime
         Assert.Equal("*2\r\n$1\r\n0\r\n*0\r\n", await reader.DoAsync("SCAN", "0"));
         string[][] overBoth = [["MULTI"], ["SELECT", "0"], ["GET", "a"], ["SELECT", "1"], ["GET", "a"], ["EXEC"]];
         Assert.EndsWith("zero\r\n+OK\r\n$-1\r\n", await reader.PipeAsync([["WATCH", "a"], .. overBoth]), StringComparison.Ordinal);
+        var large = new string('v', 1 << 20);
+        await writer.PipeAsync(["SELECT", "0"], ["SET", "large", large], ["SELECT", "1"]);
+        Assert.Contains(large, await reader.PipeAsync(["SELECT", "0"], ["WATCH", "a"], ["MULTI"], ["GET", "large"], ["SELECT", "1"], ["GET", "a"],
+            ["EXEC"]), StringComparison.Ordinal);
         Assert.Equal("*2\r\n$-1\r\n$4\r\nzero\r\n", await reader.DoAsync(
             "EVAL", "local one = redis.call('GET', 'a'); redis.call('SELECT', 0); return {one, redis.call('GET', 'a')}", "0"));
         var (subscriber, blocked) = (await ConnectAsync(_reader), await ConnectAsync(_reader));

@@ -146,7 +146,9 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
             return;
         }
 
-        if (caller is IRemoteCaller && _parts.TrueForAll(p => p.Route.Group == _parts[0].Route.Group))
+        // A client sends a batch within one group itself, unless that is a read which has to lock its keys.
+        var isReadOnly = _parts.TrueForAll(p => p.IsReadOnly);
+        if (caller is IRemoteCaller && _parts.TrueForAll(p => p.Route.Group == _parts[0].Route.Group) && !(isReadOnly && _parts.Count > 1))
         {
             Finish(OperationStatus.Deferred, null);
             return;
@@ -166,7 +168,6 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
                 HasDates = caller.HasDates,
                 PreferredDateShift = caller.PreferredDateShift,
             })];
-        var isReadOnly = _parts.TrueForAll(p => p.IsReadOnly);
         ChooseSharingGroup();
         // A client has run its passes itself, and only votes have a limit for their results.
         if (isReadOnly && _passes < MaxPasses && caller is not IRemoteCaller)
@@ -498,7 +499,10 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
         }
 
         RequestAbort(asked);
-        if (against.Status == OperationStatus.Unavailable)
+        // A read locks its keys by a log entry, which a client with a read-only token must leave to a node.
+        if (against.IsRefusedAs(RefusalKind.Denied) && _passes == MaxPasses && node.Forward is { } forward)
+            HandOver(forward);
+        else if (against.Status == OperationStatus.Unavailable)
             Finish(OperationStatus.Unavailable, against.Refusal);
         else if (against.ReportedGrowth is not null)
             OnGrowthReported(asked);

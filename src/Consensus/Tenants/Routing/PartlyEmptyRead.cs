@@ -18,12 +18,17 @@ namespace RaftKv.Consensus.Tenants;
 internal sealed class PartlyEmptyRead(Operation caller, IOperationExecutor executor) : Operation
 #pragma warning restore CA1001
 {
+    /// <summary>The failure of a part begins with a flag, the part's number and a revision.</summary>
+    private const int FailureBytes = 1 + sizeof(uint) + sizeof(ulong);
+
     private readonly PooledBuffer _emptyBatch = new();
     private readonly Queue<ReaderDatabase> _unconfirmed = [];
 
     // For each condition and command of the caller: true if it is in the batch for the empty state.
     private readonly List<bool> _isEmpty = [];
     private int _conditions;
+
+    protected internal override bool NeedsResultLength => caller.NeedsResultLength;
 
     protected internal override int MaxTransactionResultBytes => caller.MaxTransactionResultBytes;
 
@@ -37,12 +42,17 @@ internal sealed class PartlyEmptyRead(Operation caller, IOperationExecutor execu
         for (_conditions = (int)batch.ConditionCount; _isEmpty.Count < _conditions;)
         {
             BatchCommand.TryReadCondition(ref parts, out var revision, out var key, out var value);
-            (AddPart(routers) ? ref empty : ref stored).AddCondition(key, revision, value);
+            (AddPart(caller.RouterOfPart(_isEmpty.Count), routers) ? ref empty : ref stored).AddCondition(key, revision, value);
         }
 
         while (BatchCommand.TryReadCommand(ref parts, out var kind, out var body))
-            (AddPart(routers) ? ref empty : ref stored).Add(kind, body);
-        (Kind, Deadline, Trace) = (caller.Kind, caller.Deadline, caller.Trace);
+        {
+            // The reservations are in the existing databases, whichever router their end names.
+            var router = kind == CommandKind.EndReservation && routers.Count > 0 ? routers[0] : caller.RouterOfPart(_isEmpty.Count);
+            (AddPart(router, routers) ? ref empty : ref stored).Add(kind, body);
+        }
+
+        (Kind, Deadline, Trace, Place) = (caller.Kind, caller.Deadline, caller.Trace, ChainPlace.Alone(caller.Place.MaxResultBytes));
         if (routers.Count == 0)
         {
             ScratchState.QueryEmpty(Command.Span, Result);
@@ -67,9 +77,8 @@ internal sealed class PartlyEmptyRead(Operation caller, IOperationExecutor execu
     }
 
     /// <summary>Returns true if the next part belongs to a database that may be missing.</summary>
-    private bool AddPart(List<IKeyRouter> routers)
+    private bool AddPart(IKeyRouter router, List<IKeyRouter> routers)
     {
-        var router = caller.RouterOfPart(_isEmpty.Count);
         var missing = router is ReaderDatabase { MayBeMissing: true } database ? database : null;
         if (missing is null)
             routers.Add(router);
@@ -129,7 +138,8 @@ internal sealed class PartlyEmptyRead(Operation caller, IOperationExecutor execu
         if (result.Status == ResultStatus.Ok)
             return false;
         caller.Result.Write(encoded.Span);
-        if (result.Status != ResultStatus.ConditionFailed)
+        // A refusal of the whole batch, as for a ceiling, is shorter and names no part.
+        if (result.Body.Length < FailureBytes)
             return true;
         var first = result.FailedOnCondition ? 0 : _conditions;
         var number = _isEmpty.Skip(first).Index().Where(part => part.Item == isEmpty).ElementAt((int)result.FailedNumber).Index;
@@ -140,6 +150,7 @@ internal sealed class PartlyEmptyRead(Operation caller, IOperationExecutor execu
     private void End(OperationStatus status, Refusal? refusal)
     {
         Release();
+        caller.NeededBytes = NeededBytes;
         caller.Complete(status, refusal);
     }
 

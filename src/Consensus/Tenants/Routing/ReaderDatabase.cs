@@ -11,7 +11,9 @@ namespace RaftKv.Consensus.Tenants;
 /// The router of a database for a client that can only read. The database's own router would create a missing database. This one asks the
 /// catalogue for each request instead, and answers from an empty state. Thread-safe.
 /// </summary>
-/// <remarks>Invariant: a read is answered as empty only after a linearizable read of the catalogue that began later (<c>ReaderTests</c>).</remarks>
+/// <remarks>
+/// Invariant: a read is answered as empty only after a linearizable read of the catalogue that began later (<c>ReaderDatabaseTests</c>).
+/// </remarks>
 public sealed class ReaderDatabase : IKeyRouter
 {
     /// <summary>A longer command would delay the shard of group 0.</summary>

@@ -16,7 +16,7 @@ namespace RaftKv.Engine.State.Machine;
 /// </summary>
 /// <remarks>
 /// A bound between secret keys is refused too. Otherwise the counts of ever smaller ranges would spell the names of index entries.
-/// Invariant: no result for a reader has the name or the value of a secret key (<c>ReaderTests</c>).
+/// Invariant: no result for a reader has the name or the value of a secret key (<c>ReaderTests</c>, <c>ReaderTransactionTests</c>).
 /// </remarks>
 public static class ReaderView
 {
@@ -89,13 +89,10 @@ public static class ReaderView
             RequiredCommand.Unwrap(ref kind, ref body);
         switch (kind, result.Status)
         {
-            // The body names a key that another transaction holds.
-            case (_, ResultStatus.Conflict):
-                into.Write(head);
-                return true;
-            case (CommandKind.Batch, ResultStatus.Ok):
-                into.Write(head);
-                return BatchCommand.TryRead(body, out var batch) && TryCopyBatch(batch, result.Batch, into);
+            case (CommandKind.Batch, _):
+                return BatchCommand.TryRead(body, out var batch) && TryCopyBatch(batch, encoded, into);
+            case (CommandKind.ReadTransaction, _):
+                return PartitionBatches.TryRead(body[ReadTransactionCommand.HeadSize..], out var batches) && TryCopyBatches(batches, encoded, into);
             case (CommandKind.Scan or CommandKind.CountRange or CommandKind.QueueList or CommandKind.SampleKeys, ResultStatus.Ok):
                 into.Write(head);
                 CopyPage(kind, kind == CommandKind.Scan && ScanCommand.TryRead(body, out var scan) && scan.IsReverse, result, into);
@@ -108,9 +105,6 @@ public static class ReaderView
                 into.WriteByte((byte)ResultStatus.NotFound);
                 into.Write(head[1..]);
                 return true;
-            case (CommandKind.ReadTransaction, ResultStatus.Ok):
-                into.Write(encoded);
-                return AreUnchanged(body, ReadTransactionCommand.ReadResults(result));
             default:
                 into.Write(encoded);
                 return !ShowsDifference(kind, result);
@@ -120,8 +114,6 @@ public static class ReaderView
     /// <summary>True if the check of a range has met a secret key, as it can without <see cref="RangeTerms.SkipsSecrets"/>.</summary>
     private static bool ShowsDifference(CommandKind kind, CommandResult result)
     {
-        if (kind is CommandKind.Batch or CommandKind.ReadTransaction)
-            return LibraryKeys.MayContainSecretName(result.Body);
         if (kind != CommandKind.RangeRequire || result.Status != ResultStatus.Ok)
             return kind == CommandKind.RangeRequire && LibraryKeys.IsSecret(result.Body);
         for (var changes = new RangeChanges(result.Body); changes.MoveNext();)
@@ -133,8 +125,32 @@ public static class ReaderView
         return false;
     }
 
-    private static bool TryCopyBatch(BatchCommand batch, BatchResult results, PooledBuffer into)
+    /// <summary>True if a batch has failed because the check of a range has met a secret key. No other failure has a key that is new.</summary>
+    private static bool HasFailedAtSecret(BatchCommand batch, CommandResult failure)
     {
+        if (failure.Status != ResultStatus.ConditionFailed || failure.FailedOnCondition)
+            return false;
+        var number = failure.FailedNumber;
+        foreach (var (kind, _) in batch)
+        {
+            if (number-- == 0)
+                return ShowsDifference(kind, failure.FailedResult);
+        }
+
+        return true;
+    }
+
+    private static bool TryCopyBatch(BatchCommand batch, ReadOnlySpan<byte> encoded, PooledBuffer into)
+    {
+        var result = new CommandResult(encoded);
+        if (result.Status != ResultStatus.Ok)
+        {
+            into.Write(encoded);
+            return !HasFailedAtSecret(batch, result);
+        }
+
+        var results = result.Batch;
+        into.Write(encoded[..CommandResult.HeadSize]);
         into.WriteUInt32(results.Count);
         for (var commands = batch.Commands; results.MoveNext();)
         {
@@ -142,31 +158,45 @@ public static class ReaderView
             into.WriteUInt32(0);
             if (!BatchCommand.TryReadCommand(ref commands, out var kind, out var part) || !TryCopy(kind, part, results.CurrentBytes, into))
                 return false;
-            BinaryPrimitives.WriteInt32LittleEndian(into.WritableSpan[start..], into.Length - start - sizeof(int));
+            WriteLengthAt(start, into);
         }
 
         return true;
     }
 
-    /// <summary>True if no batch of a client's transaction over several partitions has listed a secret key. Clients send no scans in these.</summary>
-    private static bool AreUnchanged(ReadOnlySpan<byte> body, IReadOnlyList<byte[]> results)
+    /// <summary>Copies the result of a <see cref="ReadTransactionCommand"/>, which a client sends to read in several partitions.</summary>
+    private static bool TryCopyBatches(PartitionBatches batches, ReadOnlySpan<byte> encoded, PooledBuffer into)
     {
-        if (!PartitionBatches.TryRead(body[ReadTransactionCommand.HeadSize..], out var all))
-            return false;
-        using var copy = new PooledBuffer();
-        var batches = all.Batches;
-        foreach (var encoded in results)
+        var result = new CommandResult(encoded);
+        var rest = batches.Batches;
+        if (result.Status != ResultStatus.Ok)
         {
-            copy.Clear();
-            var result = new CommandResult(encoded);
-            if (!PartitionBatches.TryReadNext(ref batches, out _, out var batch) || (result.Status == ResultStatus.Ok
-                ? !TryCopyBatch(batch, result.Batch, copy) || !copy.Span.SequenceEqual(result.Body)
-                : ShowsDifference(CommandKind.Batch, result)))
-                return false;
+            into.Write(encoded);
+            for (var number = PartitionBatches.ReadFailure(result, out var failure); PartitionBatches.TryReadNext(ref rest, out _, out var batch);)
+            {
+                if (number-- == 0)
+                    return !HasFailedAtSecret(batch, new CommandResult(failure));
+            }
+
+            return false;
         }
 
+        into.Write(encoded[..CommandResult.HeadSize]);
+        foreach (var own in ReadTransactionCommand.ReadResults(result))
+        {
+            var start = into.Length;
+            into.WriteUInt32(0);
+            if (!PartitionBatches.TryReadNext(ref rest, out _, out var batch) || !TryCopyBatch(batch, own, into))
+                return false;
+            WriteLengthAt(start, into);
+        }
+
+        into.WriteInt64(ReadTransactionCommand.ReadPosition(result).Time);
         return true;
     }
+
+    private static void WriteLengthAt(int start, PooledBuffer into) =>
+        BinaryPrimitives.WriteInt32LittleEndian(into.WritableSpan[start..], into.Length - start - sizeof(int));
 
     /// <summary>A page that ends among secret keys continues behind all of them. A count keeps those that it has visited.</summary>
     private static void CopyPage(CommandKind kind, bool isReverse, CommandResult result, PooledBuffer into)

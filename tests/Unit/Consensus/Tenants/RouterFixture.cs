@@ -134,7 +134,9 @@ internal sealed class RouterFixture : IOperationExecutor
 
     internal sealed class Request : Operation
     {
-        public bool HasEnded { get; private set; }
+        public int Completions { get; private set; }
+
+        public bool HasEnded => Completions > 0;
 
         public int Tenure => CommandEnvelope.Tenure(Command.Span);
 
@@ -142,6 +144,6 @@ internal sealed class RouterFixture : IOperationExecutor
 
         protected internal override bool HasTimeoutPerTurn => IsInPipeline;
 
-        protected internal override void OnCompleted() => HasEnded = true;
+        protected internal override void OnCompleted() => Completions++;
     }
 }
