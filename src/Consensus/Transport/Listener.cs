@@ -186,7 +186,13 @@ internal sealed class Listener : IAsyncDisposable
     /// </summary>
     private void LogRefusal(Connection connection, RefusalException refusal)
     {
-        var level = refusal.IsDoubtful ? LogLevel.Debug : LogLevel.Warning;
+        if (refusal.IsDoubtful)
+        {
+            TransportLog.Refused(_logger, LogLevel.Debug, connection.RemoteEnd, refusal.Message);
+            return;
+        }
+
+        var level = LogLevel.Warning;
         lock (_gate)
         {
             var now = Environment.TickCount64;
