@@ -22,6 +22,9 @@ public interface IKeyRouter
     /// <summary>True if the router leads to a later tenant of the same name. Keys that are apart now can be in one partition of that one.</summary>
     bool FollowsName => false;
 
+    /// <summary>True if the router has no routes, and a successful <see cref="Refresh"/> can leave it so: a reader creates no database.</summary>
+    bool MayBeMissing => false;
+
     /// <summary>The router that all callers of the tenant's name share.</summary>
     IKeyRouter ByName => this;
 

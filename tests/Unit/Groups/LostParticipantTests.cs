@@ -44,6 +44,18 @@ public sealed class LostParticipantTests
     }
 
     [Fact]
+    public void The_coordinator_looks_only_once_for_the_dropped_database_of_a_reader()
+    {
+        var (caller, router) = (new Caller(), new FirstByteRouter { MayBeMissing = true });
+        using var get = new PooledBuffer();
+        GetCommand.Encode(get, [1]);
+        new BatchBuilder(caller.Command).Add(get.Span);
+        caller.AddressTransaction(router);
+        new MemoryGroups(1).Submit(caller);
+        Assert.Equal((OperationStatus.Unavailable, 1), (caller.Status, router.Refreshes));
+    }
+
+    [Fact]
     public void A_commit_that_a_fence_stops_is_not_confirmed_so_other_groups_keep_their_proof()
     {
         var (groups, route, home) = (new MemoryGroups(1), new PartitionRoute(1, 0), new VoteId(2, 3, 4));
@@ -109,12 +121,18 @@ public sealed class LostParticipantTests
 
         public KeyLayout? Layout => null;
 
+        public bool MayBeMissing { get; init; }
+
+        public int Refreshes { get; private set; }
+
         public ulong HashOf(ReadOnlySpan<byte> key) => key[0];
 
-        public PartitionRoute RouteOf(ulong hash) => new((uint)hash, 0);
+        public PartitionRoute RouteOf(ulong hash) => MayBeMissing ? PartitionRoute.Unknown : new((uint)hash, 0);
 
         public PartitionRoute RouteOfPartition(int index) => RouteOf((ulong)index + 1);
 
         public bool TryReroute(Operation operation) => false;
+
+        public void Refresh(long deadline, Action<Refusal?> refreshed) => refreshed(++Refreshes < 10 ? null : Operation.NoMemory);
     }
 }

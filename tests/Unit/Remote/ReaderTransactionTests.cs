@@ -96,6 +96,26 @@ public sealed class ReaderTransactionTests : IAsyncLifetime
             entries.Select(e => e is { } found ? Encoding.UTF8.GetString(found.Value.Span) : null));
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    [InlineData(2)]
+    public async Task A_read_with_a_condition_works_wherever_its_keys_are(int partition)
+    {
+        await StartAsync();
+        var (reader, required, read) = (Connect(), KeyIn(0, "a"), KeyIn(partition, "b"));
+        await _shop.PutAsync(read, "v");
+        Assert.True((await ReadAsync()).Succeeded);
+        await _shop.PutAsync(required, "v");
+        Assert.False((await ReadAsync()).Succeeded);
+
+        async Task<BatchOutcome> ReadAsync()
+        {
+            using var batch = reader.CreateBatch().Require(required, 0).Get(read);
+            return await reader.BatchAsync(batch);
+        }
+    }
+
     [Fact]
     public async Task A_reader_gets_keys_of_one_group_that_transactions_hold_in_turns()
     {

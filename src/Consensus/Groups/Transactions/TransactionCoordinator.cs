@@ -87,6 +87,8 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     // The caller's operation is completed, or is submitted without this coordinator.
     private volatile bool _hasEnded;
 
+    private bool HasWrites => _parts.Exists(static part => part.HasWrites);
+
     /// <summary>The results are in memory four times: from their groups, divided by partition, merged, and as the reply.</summary>
     private long MaxResultBytes => Math.Min(caller.MaxTransactionResultBytes,
         Math.Max(CommandLimits.ResultCeiling, (caller.Router?.Account.Memory?.LargestRequest ?? long.MaxValue) / 4));
@@ -146,9 +148,8 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
             return;
         }
 
-        // A client sends a batch within one group itself, unless that is a read which has to lock its keys.
-        var isReadOnly = _parts.TrueForAll(p => p.IsReadOnly);
-        if (caller is IRemoteCaller && _parts.TrueForAll(p => p.Route.Group == _parts[0].Route.Group) && !(isReadOnly && _parts.Count > 1))
+        // A client sends a batch within one group itself, unless that is a read which needs a log entry.
+        if (caller is IRemoteCaller && _parts.TrueForAll(p => p.Route.Group == _parts[0].Route.Group) && (HasWrites || _parts.Count == 1))
         {
             Finish(OperationStatus.Deferred, null);
             return;
@@ -168,6 +169,7 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
                 HasDates = caller.HasDates,
                 PreferredDateShift = caller.PreferredDateShift,
             })];
+        var isReadOnly = _parts.TrueForAll(p => p.IsReadOnly);
         ChooseSharingGroup();
         // A client has run its passes itself, and only votes have a limit for their results.
         if (isReadOnly && _passes < MaxPasses && caller is not IRemoteCaller)
@@ -304,17 +306,17 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
     private void RefreshNextRouter()
     {
         if (_routersToRefresh.TryDequeue(out var router))
-            router.Refresh(caller.Deadline, failure => Run(static (coordinator, f) => coordinator.OnRefreshed(f), failure));
+            router.Refresh(caller.Deadline, failure => Run(static (self, r) => self.OnRefreshed(r.router, r.failure), (router, failure)));
         else
             SplitByPartition();
     }
 
-    private void OnRefreshed(Refusal? failure)
+    private void OnRefreshed(IKeyRouter router, Refusal? failure)
     {
-        if (failure is null)
+        if (failure is null && !router.MayBeMissing)
             RefreshNextRouter();
         else
-            Finish(OperationStatus.Unavailable, failure);
+            Finish(OperationStatus.Unavailable, failure ?? new(RefusalKind.Other, "a database was dropped during the request; try again"));
     }
 
     /// <summary>All partitions are in one group: the batch is one log entry.</summary>
@@ -499,8 +501,8 @@ internal sealed class TransactionCoordinator(IOperationExecutor executor, NodeTr
         }
 
         RequestAbort(asked);
-        // A read locks its keys by a log entry, which a client with a read-only token must leave to a node.
-        if (against.IsRefusedAs(RefusalKind.Denied) && _passes == MaxPasses && node.Forward is { } forward)
+        // A read with conditions or locks is a log entry, which a client with a read-only token must leave to a node.
+        if (against.IsRefusedAs(RefusalKind.Denied) && against.Kind == OperationKind.Write && !HasWrites && node.Forward is { } forward)
             HandOver(forward);
         else if (against.Status == OperationStatus.Unavailable)
             Finish(OperationStatus.Unavailable, against.Refusal);

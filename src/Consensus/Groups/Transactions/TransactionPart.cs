@@ -46,7 +46,9 @@ internal sealed class TransactionPart : IDisposable
     public byte[] Result { get; set; } = [];
 
     /// <summary>True if the part has no condition and no write.</summary>
-    public bool IsReadOnly { get; private set; } = true;
+    public bool IsReadOnly => !HasWrites && _conditions.Count == 0;
+
+    public bool HasWrites { get; private set; }
 
     /// <summary>True if the part can add its messages without holding their queues. A cancellation holds its queue anyway.</summary>
     public bool SharesQueues => _sharedModes is not null && !_cancelsMessages;
@@ -81,7 +83,6 @@ internal sealed class TransactionPart : IDisposable
             var part = GetOrAdd(found, keys, batch.AllOrNothing);
             part._builder.AddCondition(key, revision, value);
             part._conditions.Add(i);
-            part.IsReadOnly = false;
         }
 
         var copiedBytes = 0L;
@@ -132,7 +133,7 @@ internal sealed class TransactionPart : IDisposable
             var part = GetOrAdd(found, keys, batch.AllOrNothing);
             part._builder.Add(kind, body);
             part._commands.Add(i);
-            part.IsReadOnly &= kind.IsReadOnly();
+            part.HasWrites |= !kind.IsReadOnly();
             RequiredCommand.Unwrap(ref kind, ref body);
             part._cancelsMessages |= kind == CommandKind.QueueCancel;
             if (kind == CommandKind.QueuePost && body is [(byte)PostMode.Shared, ..])
@@ -220,7 +221,7 @@ internal sealed class TransactionPart : IDisposable
         {
             part._builder.Add(delete.Span, isRequired: !allOrNothing);
             part._commands.Add(number);
-            part.IsReadOnly = false;
+            part.HasWrites = true;
             delete.Dispose();
         }
     }
