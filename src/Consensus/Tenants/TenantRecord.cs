@@ -35,6 +35,9 @@ public sealed record TenantRecord : CatalogueObject
     /// </summary>
     public string? Origin { get; init; }
 
+    /// <summary>Number of restores that have replaced its data by that of another tenant, or by a backup from before such a restore.</summary>
+    public int Takeovers { get; init; }
+
     /// <summary>
     /// Number of partitions at creation. Jump hash distributes keys over these; divisions do not change it.
     /// </summary>

@@ -83,39 +83,47 @@ public sealed class HubHostTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task A_connection_outlasts_the_rollback_of_its_tenant_and_ends_with_the_restore_of_a_namesake(bool isClient)
+    public async Task A_connection_outlasts_the_rollback_of_its_tenant_and_ends_when_that_gets_the_data_of_another(bool isClient)
     {
         await using var cluster = await PatientCluster.StartAsync(2);
         var node = cluster.Nodes[1].Node;
-        await (await node.Tenants.CreateAsync("a")).PutAsync("price", "former");
-        var former = await BackupAsync();
+        var former = await CreateAsync("a", "former");
         await node.Tenants.DropAsync("a");
-        await (await node.Tenants.CreateAsync("a")).PutAsync("price", "own");
-        var own = await BackupAsync();
+        var (own, other) = (await CreateAsync("a", "own"), await CreateAsync("b", "other"));
         await using var app = await StartAsync(
             services => _ = isClient ? services.AddRaftKvClient(cluster.CreateClient()) : services.AddRaftKv(cluster.Nodes[0]), !isClient);
-        using var first = await ConnectAsync(app, "prices", "a", HttpTransportType.WebSockets);
-        Assert.Equal("own", await first.InvokeAsync(nameof(Prices.Read)));
-        await RestoreAsync(own);
-        Assert.Equal("own", await first.InvokeAsync(nameof(Prices.Read)));
+        await RollBackAndTakeOverAsync("own", former, "a");
+        await RollBackAndTakeOverAsync("former", own, "a");
+        await RollBackAndTakeOverAsync("own", other, "b");
+        await RollBackAndTakeOverAsync("other", own, "a");
 
-        await RestoreAsync(former);
-        Assert.Equal(7, (int?)(await first.ReadAsync())["type"]);
-        using var second = await ConnectAsync(app, "prices", "a", HttpTransportType.WebSockets);
-        Assert.Equal("former", await second.InvokeAsync(nameof(Prices.Read)));
-        await RestoreAsync(former);
-        Assert.Equal("former", await second.InvokeAsync(nameof(Prices.Read)));
-        await RestoreAsync(own);
-        Assert.Equal(7, (int?)(await second.ReadAsync())["type"]);
+        async Task<byte[]> CreateAsync(string name, string price)
+        {
+            await (await node.Tenants.CreateAsync(name)).PutAsync("price", price);
+            return await BackupAsync(name);
+        }
 
-        async Task<byte[]> BackupAsync()
+        async Task<byte[]> BackupAsync(string name)
         {
             using var stream = new MemoryStream();
-            await node.BackupAsync(stream, new() { Tenants = ["a"] });
+            await node.BackupAsync(stream, new() { Tenants = [name] });
             return stream.ToArray();
         }
 
-        Task RestoreAsync(byte[] backup) => node.RestoreAsync(new MemoryStream(backup), new() { Tenants = ["a"], Replace = true });
+        async Task RollBackAndTakeOverAsync(string price, byte[] foreign, string source)
+        {
+            using var socket = await ConnectAsync(app, "prices", "a", HttpTransportType.WebSockets);
+            Assert.Equal(price, await socket.InvokeAsync(nameof(Prices.Read)));
+            await RestoreAsync(await BackupAsync("a"), "a");
+            // The look-up of a further connection brings the present record to this instance.
+            using var later = await ConnectAsync(app, "prices", "a", HttpTransportType.WebSockets);
+            Assert.Equal((price, price), (await later.InvokeAsync(nameof(Prices.Read)), await socket.InvokeAsync(nameof(Prices.Read))));
+            await RestoreAsync(foreign, source);
+            Assert.Equal((7, 7), ((int?)(await socket.ReadAsync())["type"], (int?)(await later.ReadAsync())["type"]));
+        }
+
+        Task RestoreAsync(byte[] backup, string source) =>
+            node.RestoreAsync(new MemoryStream(backup), new() { Tenants = [source], As = source == "a" ? null : "a", Replace = true });
     }
 
     [Fact]

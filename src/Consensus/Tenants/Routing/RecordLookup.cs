@@ -12,7 +12,9 @@ namespace RaftKv.Consensus.Tenants;
 /// Invariant: the routes never go back to an earlier record (TenantRouterTests), unless the catalogue itself has (GrowingTokenTests).
 /// Invariant: a caller is told that the tenant does not exist only by a read that began after its call (TenantRouterTests).
 /// </remarks>
+#pragma warning disable CA1001 // a source without a timer holds nothing to release
 internal sealed class RecordLookup(TenantRouter router, RouterWork work, PartitionQueues queues, TenantRouters node)
+#pragma warning restore CA1001
 {
     private readonly List<PendingRefresh> _refreshes = [];
 
@@ -23,9 +25,9 @@ internal sealed class RecordLookup(TenantRouter router, RouterWork work, Partiti
     private ulong _revision;
     private bool _isReading;
 
-    // The origin in the latest record, and the signal of its next change.
-    private string? _origin;
-    private volatile CancellationTokenSource _originChanged = new();
+    // Whose data the tenant has by the latest record, and the signal of the next change. A node of version 0.6 changes only the origin.
+    private (string? Origin, int Takeovers) _owner;
+    private volatile CancellationTokenSource _takenOver = new();
 
     // The reason for timeouts while the node creates the tenant; otherwise null.
     private volatile string? _creation;
@@ -33,8 +35,8 @@ internal sealed class RecordLookup(TenantRouter router, RouterWork work, Partiti
     /// <summary>True if the record may be outdated. The router then reads the record, even if no caller waits.</summary>
     public bool IsInDoubt { get; set; }
 
-    /// <inheritdoc cref="TenantRouter.OriginChanged"/>
-    public CancellationToken OriginChanged => _originChanged.Token;
+    /// <inheritdoc cref="TenantRouter.TakenOver"/>
+    public CancellationToken TakenOver => _takenOver.Token;
 
     public bool HasRefreshes => _refreshes.Count > 0;
 
@@ -68,10 +70,10 @@ internal sealed class RecordLookup(TenantRouter router, RouterWork work, Partiti
         if (revision <= _revision || node.Awaited is not null)
             return;
         _revision = revision;
-        if (record.Origin != _origin)
+        if ((record.Origin, record.Takeovers) != _owner)
         {
-            work.Add(_originChanged.Cancel);
-            (_origin, _originChanged) = (record.Origin, new());
+            work.Add(_takenOver.Cancel);
+            (_owner, _takenOver) = ((record.Origin, record.Takeovers), new());
         }
 
         node.OnRecord?.Invoke(router.Name, record);

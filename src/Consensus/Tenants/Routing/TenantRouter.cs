@@ -54,8 +54,8 @@ internal sealed class TenantRouter : IKeyRouter
 
     public RouteTable Table => _queues.Table;
 
-    /// <summary>Fires at the next record with another <see cref="TenantRecord.Origin"/>. Callbacks can run on a shard's thread.</summary>
-    public CancellationToken OriginChanged => _lookup.OriginChanged;
+    /// <summary>Fires when a restore gives the tenant the data of another one. Callbacks can run on a shard's thread.</summary>
+    public CancellationToken TakenOver => _lookup.TakenOver;
 
     public int Partitions => Table.Slots.Count;
 

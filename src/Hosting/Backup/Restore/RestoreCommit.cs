@@ -74,10 +74,17 @@ internal sealed class RestoreCommit(Catalogue catalogue, TenantPartitions partit
                 var hasOtherOrigin = tenant.Replaced!.Origin is { } recorded
                     ? recorded != tenant.Record.Origin : restore.IsInitial || restore.Namesakes.Names.Contains(tenant.Tenant);
                 var origin = hasOtherOrigin ? tenant.Record.Origin : null;
-                if (origin is null && tenant.Record.TokenHashes.Count == 0)
+                var isTakeover = origin is not null || tenant is { IsDefault: false, Record.Origin: null }
+                    || tenant.Record.Takeovers != tenant.Replaced.Takeovers;
+                if (!isTakeover && tenant.Record.TokenHashes.Count == 0)
                     continue;
                 var (present, revision) = await catalogue.GetTenantAsync(tenant.Name, cancellationToken).ConfigureAwait(false);
-                present = present with { TokenHashes = [.. present.TokenHashes.Union(tenant.Record.TokenHashes)], Origin = origin ?? present.Origin };
+                present = present with
+                {
+                    TokenHashes = [.. present.TokenHashes.Union(tenant.Record.TokenHashes)],
+                    Origin = origin ?? present.Origin,
+                    Takeovers = present.Takeovers + (isTakeover ? 1 : 0),
+                };
                 var key = TenantRecord.KeyOf(tenant.Name);
                 update.Require(key, revision).Put(key, present.Write());
             }
