@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Hosting.Requests;
 
@@ -191,7 +192,11 @@ internal sealed class AuditTrail(Catalogue catalogue, string node, CancellationT
         Interlocked.Decrement(ref _waiting);
     }
 
-    internal static string Shorten(string text) => PrintableText.OfLine(text.Length > MaxLength ? $"{text[..MaxLength]}..." : text);
+    internal static string Shorten(string text)
+    {
+        text = GeneratedToken.HideIn(text);
+        return PrintableText.OfLine(text.Length > MaxLength ? $"{text[..MaxLength]}..." : text);
+    }
 
     private static async Task<bool> TryAsync(Func<Task> work)
     {

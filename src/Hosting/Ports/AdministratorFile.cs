@@ -1,9 +1,9 @@
 using System.Text;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Engine.Encryption;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting.Settings;
-using RaftKv.Hosting.Tenants;
 
 namespace RaftKv.Hosting.Ports;
 
@@ -32,7 +32,7 @@ internal sealed class AdministratorFile(IFileSystem files, string directory, Mas
     public void Create()
     {
         if (!files.FileExists(FullPath))
-            Replace((key is null ? TenantTokens.NewToken() : ToLine(TenantTokens.NewToken())) + Environment.NewLine, expected: null);
+            Replace((key is null ? GeneratedToken.Create() : ToLine(GeneratedToken.Create())) + Environment.NewLine, expected: null);
     }
 
     /// <summary>Returns the reader of the tokens.</summary>

@@ -25,7 +25,7 @@ internal sealed class SignIn
         IsLimited = limiter.IsRefused(address, token);
         Grant = IsLimited && !SecretText.IsRandomBytes(Encoding.UTF8.GetString(token)) ? null : configured?.Find(token);
         // A guess counts at once: its sender need not wait for the catalogue to learn that it was wrong.
-        if (Grant is not null || !TenantTokens.HasGeneratedForm(token))
+        if (Grant is not null || !GeneratedToken.HasForm(token))
             Complete(null);
     }
 
@@ -41,7 +41,7 @@ internal sealed class SignIn
     public bool IsLimited { get; private set; }
 
     /// <summary>True if the client is limited whatever the catalogue says.</summary>
-    public bool IsRefused => IsLimited && !TenantTokens.HasGeneratedForm(Token);
+    public bool IsRefused => IsLimited && !GeneratedToken.HasForm(Token);
 
     /// <summary>Ends the check with the rights that the catalogue gives the token, or null. Returns <see cref="Grant"/>.</summary>
     public TokenGrant? Complete(TokenGrant? stored)

@@ -1,4 +1,3 @@
-using System.Buffers.Text;
 using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
@@ -16,8 +15,6 @@ namespace RaftKv.Hosting.Tenants;
 /// </remarks>
 internal sealed class TenantTokens(Catalogue catalogue, NamedTokens namedTokens, TenantRecords records, AuditTrail? audit)
 {
-    private const int TokenBytes = 24;
-
     /// <summary>Maximum number of tokens of a tenant of each kind, and of tokens without a tenant.</summary>
     private const int MaxTokens = 100;
 
@@ -76,7 +73,7 @@ internal sealed class TenantTokens(Catalogue catalogue, NamedTokens namedTokens,
         if (timeToLive is { } time && (time < ShortestTokenLife || time > LongestTokenLife))
             throw new ArgumentException($"A token expires after {TokenLives}.");
         var pinned = tenant is null ? null : new PinnedRecord(catalogue, TenantRules.CheckName(tenant));
-        var token = NewToken();
+        var token = GeneratedToken.Create();
         var key = TokenRecord.KeyOf(Encoding.UTF8.GetBytes(token));
         var nameKey = TokenRecord.NameKeyOf(name);
         var hash = key[CatalogueKeys.TokenPrefix.Length..];
@@ -201,11 +198,6 @@ internal sealed class TenantTokens(Catalogue catalogue, NamedTokens namedTokens,
         }
     }
 
-    public static string NewToken() => Base64Url.EncodeToString(Ambient.RandomBytes(TokenBytes));
-
-    /// <summary>True if <see cref="NewToken"/> could have returned a text.</summary>
-    public static bool HasGeneratedForm(ReadOnlySpan<byte> token) => Base64Url.IsValid(token, out var bytes) && bytes == TokenBytes;
-
     /// <summary>Adds a tenant's record without some tokens to an update. It leaves no note, because no data group knows tokens.</summary>
     private static void RemoveHashes(CatalogueUpdate update, string tenant, TenantRecord record, ulong revision, Predicate<string> isRemoved)
     {
@@ -224,7 +216,7 @@ internal sealed class TenantTokens(Catalogue catalogue, NamedTokens namedTokens,
 
     private async Task<string> CreateUnnamedTokenAsync(string name, CancellationToken cancellationToken)
     {
-        var token = NewToken();
+        var token = GeneratedToken.Create();
         await records.ChangeAsync(
             TenantRules.CheckName(name),
             record =>

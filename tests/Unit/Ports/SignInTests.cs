@@ -2,7 +2,6 @@ using System.Net;
 using System.Text;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Ports;
-using RaftKv.Hosting.Tenants;
 using RaftKv.Tests.Unit.Server.Resp;
 using Xunit;
 
@@ -29,7 +28,7 @@ public sealed class SignInTests
     {
         UseUpLimit();
         Assert.True(Begin(Generated) is { IsLimited: false, Grant: not null });
-        var stored = Begin(TenantTokens.NewToken());
+        var stored = Begin(GeneratedToken.Create());
         Assert.False(stored.IsRefused);
         stored.Complete(new TokenGrant("report", TokenRole.Metrics));
         Assert.False(stored.IsLimited);

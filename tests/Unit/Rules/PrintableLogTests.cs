@@ -6,6 +6,7 @@ using Microsoft.AspNetCore.Routing.Patterns;
 using Microsoft.Extensions.Logging;
 using RaftKv.AspNetCore.Http;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Hosting;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Node;
 using RaftKv.Redis.Audit;
@@ -54,6 +55,7 @@ public sealed partial class PrintableLogTests
             ("POST /v1/groups?SECRET&DRYRUN=true&access_token=SECRET", "POST /v1/groups?DRYRUN=true (unknown parameters: 2): 200"),
             ("POST /v1/groups?dryRun=true?token=SECRET", "POST /v1/groups?dryRun=(hidden): 400"),
             ("POST /v1/backup?tenant=shop&tenant=SECRET&rate=5", "POST /v1/backup?tenant=shop&tenant=(hidden)&rate=5: 400"),
+            ("DELETE /v1/tenants/shop/range?prefix=a?token=SECRET", "DELETE /v1/tenants/shop/range?prefix="),
             ("DELETE /v1/tokens/SECRET", "DELETE /v1/tokens/(hidden): 404 unknown-token"),
             ("DELETE /v1/tokens-by-name?name=SECRET", "DELETE /v1/tokens/(hidden): 404 unknown-token"),
             ("DELETE /v1/tokens/1234567890123456", "DELETE /v1/tokens/(hidden): 404 unknown-token"),
@@ -79,7 +81,8 @@ public sealed partial class PrintableLogTests
             }
         }
 
-        var everything = await ReadLogsAsync(node, application, secrets.Length * requests.Length);
+        await Assert.ThrowsAnyAsync<RaftKvException>(() => cluster.Tenants.RevokeTokensAsync(secrets[1]));
+        var everything = await ReadLogsAsync(node, application, (secrets.Length * requests.Length) + 1);
         Assert.All(secrets, secret => Assert.DoesNotContain(secret, everything, StringComparison.Ordinal));
     }
 
@@ -97,7 +100,13 @@ public sealed partial class PrintableLogTests
             ("DELETE /v1/tenants/shop/range?prefix=a%2Fb+c&end=", 200),
             ("POST /v1/tenants/shop/queues/mail/pause", 204),
             ("""PATCH /v1/groups/77?dryRun=false {"leader":"n1"}""", 404),
+            ("POST /v1/tenants/shop/queues/OrderConfirmationEmailRetryQueue/pause", 204),
             ("DELETE /v1/nodes/n1", 409),
+            ("DELETE /v1/tenants/nobody", 404),
+            ("PUT /v1/tenants/customer-acme-production-eu-west", 201),
+            ("PUT /v1/tenants/customer-acme-production-eu-west", 409),
+            ("""POST /v1/tokens {"name":"the-monthly-report","role":"metrics"}""", 201),
+            ("""POST /v1/tokens {"name":"the-monthly-report","role":"metrics"}""", 409),
             ("DELETE /v1/tenants/shop", 204),
         ];
         await using var cluster = new RuleCluster();
@@ -109,26 +118,25 @@ public sealed partial class PrintableLogTests
         Assert.All(requests, request => Assert.Contains($"Detail = {request.Sent}, ", everything, StringComparison.Ordinal));
     }
 
-    [Theory]
+    [Fact]
     [Trait(Tier.Name, Tier.Gate)]
-    [InlineData("shop", "DELETE /v1/tenants/shop/range?prefix=a")]
-    [InlineData("nobody", "DELETE /v1/tenants/(hidden)/range?prefix=(hidden)")]
-    public async Task A_deletion_that_breaks_off_is_logged_with_its_range_if_its_tenant_exists(string tenant, string logged)
+    public async Task An_action_that_breaks_off_is_logged_with_its_values()
     {
+        const string Path = "/v1/tenants/shop/range", Query = "?prefix=sessions-of-last-year";
         await using var cluster = new RuleCluster();
         using var application = new Recorder();
         var node = await cluster.StartAsync();
-        await cluster.Tenants.CreateAsync("shop");
         using var log = new AdministrationLog(application, TimeProvider.System);
         var context = new DefaultHttpContext { RequestAborted = new CancellationToken(canceled: true) };
-        (context.Request.Method, context.Request.Path) = ("DELETE", $"/v1/tenants/{tenant}/range");
-        context.Request.QueryString = new("?prefix=a");
-        context.Request.RouteValues["name"] = tenant;
+        (context.Request.Method, context.Request.Path) = ("DELETE", Path);
+        context.Request.QueryString = new(Query);
+        context.Request.RouteValues["name"] = "shop";
         var route = new RouteDescription(AuditTrail.DeleteRange, "") { Parameters = [new("prefix", typeof(string), "")] };
         var pattern = RoutePatternFactory.Parse("/v1/tenants/{name}/range");
         context.SetEndpoint(new RouteEndpoint(static _ => Task.CompletedTask, pattern, 0, new(route), null));
         await new ActionLog(log, cluster.Tenants, node.Node.Describe).RunAsync(context, static _ => Task.CompletedTask);
-        Assert.EndsWith($": {logged}: the client disconnected before the end", Assert.Single(application.Lines), StringComparison.Ordinal);
+        Assert.EndsWith($": DELETE {Path}{Query}: the client disconnected before the end",
+            Assert.Single(application.Lines), StringComparison.Ordinal);
     }
 
     [Theory]

@@ -78,7 +78,11 @@ public sealed class RequestHeadTests
         var context = new DefaultHttpContext();
         context.Features.Set(place);
         AccessGuard.AdmitUser(context, "ada");
-        await RequestAdmission.RunOnConnectionAsync(context, static served => Task.FromResult(served.Response.StatusCode = 204));
+        await RequestAdmission.RunOnConnectionAsync(context, static served =>
+        {
+            served.Response.StatusCode = 204;
+            return Task.CompletedTask;
+        });
         Assert.Equal((false, 204, "close"), (place.HasEntered, context.Response.StatusCode, $"{context.Response.Headers.Connection}"));
     }
 

@@ -35,27 +35,24 @@ internal sealed class ActionLog(AdministrationLog log, TenantDirectory? tenants,
         }
         catch
         {
-            (began ?? Begin(await DescribeAsync(hasSucceeded: false)))?.End("the node failed to answer");
+            (began ?? Begin(await logged.DescribeAsync(isAccepted: true)))?.End("the node failed to answer");
             throw;
         }
 
-        if (isOfTenant && !RequestNotes.IsPartlyDone(context)
-            && context.Response.StatusCode is >= StatusCodes.Status400BadRequest and < StatusCodes.Status499ClientClosedRequest)
+        // Any other request may have had an effect, so its record must name what it was for.
+        var (problem, status) = (RequestNotes.FindProblem(context), context.Response.StatusCode);
+        var isRefused = problem?.Outcome == ProblemOutcome.Refused;
+        if (isOfTenant && isRefused && status < StatusCodes.Status499ClientClosedRequest)
             return;
-        var problem = RequestNotes.FindProblem(context) is { } code ? $" {Problem.NameOf(code)}" : "";
         var result = context.RequestAborted.IsCancellationRequested ? "the client disconnected before the end"
-            : $"{context.Response.StatusCode}{problem}";
-        var action = await DescribeAsync(hasSucceeded: problem.Length == 0 && !context.RequestAborted.IsCancellationRequested);
+            : problem is null ? $"{status}" : $"{status} {Problem.NameOf(problem.Code)}";
+        var action = await logged.DescribeAsync(isAccepted: !isRefused);
         log.Add(role, AddressOf(context), action, result);
         (began ?? Begin(action))?.End(result, action);
 
         string NameOf(Endpoint route) => route.Metadata.GetMetadata<RouteDescription>()?.Name ?? request.Method;
 
         AuditAction? Begin(string detail) => log.Trail?.Begin(who, AddressOf(context), NameOf(endpoint), detail);
-
-        // A tenant accepts any text as a bound or as a queue's name, and the record must name the range of a deletion that broke off.
-        async Task<string> DescribeAsync(bool hasSucceeded) =>
-            await logged.DescribeAsync(hasSucceeded || (isOfTenant && await logged.IsKnownAsync($"{request.RouteValues["name"]}")));
     }
 
     public static string AddressOf(HttpContext context) =>

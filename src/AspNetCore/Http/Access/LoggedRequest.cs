@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text;
 using System.Text.Json;
 using Microsoft.AspNetCore.Routing.Patterns;
@@ -14,8 +13,8 @@ namespace RaftKv.AspNetCore.Http;
 /// Describes one request for the log and the audit log. A token can have any form and stand in any place, so this type says what may be logged.
 /// </summary>
 /// <remarks>
-/// Invariant: only the parts that the route declares are logged. Until the node has accepted the request, their values are logged only if the
-/// node knows them: numbers, switches, roles, and the names of tenants and nodes that exist (<c>PrintableLogTests</c>).
+/// Invariant: only the parts that the route declares are logged. Until the node has accepted the request, a value that is long enough for a
+/// token is logged only if it names a tenant, node or token that exists (<c>PrintableLogTests</c>).
 /// </remarks>
 /// <param name="cluster">Returns the nodes; null to log none of their names.</param>
 internal sealed class LoggedRequest(HttpContext context, TenantDirectory? tenants, Func<ClusterDescription>? cluster = null)
@@ -23,41 +22,43 @@ internal sealed class LoggedRequest(HttpContext context, TenantDirectory? tenant
     private const int MaxCharacters = 500;
     private const string Hidden = "(hidden)";
 
-    /// <summary>Keeps the names that were found, because a request can remove its tenant or node.</summary>
-    private readonly HashSet<string> _known = new(StringComparer.Ordinal) { "", "true", "false", TenantRecord.Default };
-
+    /// <summary>Keeps the names that were found, because a request can remove what it names.</summary>
+    private readonly HashSet<string> _known = new(StringComparer.Ordinal);
+    private readonly string? _token = TokenHeader.TokenOf(context.Request);
     private bool _hasCatalogueFailed;
 
     /// <summary>Returns the method and the path of a request that has not reached its handler.</summary>
     public Task<string> DescribePathAsync() => JoinAsync(SplitPath(), isAccepted: false);
 
     /// <summary>Returns the method, the path, the query, and the JSON body if the handler has read it.</summary>
-    /// <param name="isAccepted">True if the node has used the request's values as what the route declares.</param>
+    /// <param name="isAccepted">False before the request runs, and after its refusal.</param>
     public Task<string> DescribeAsync(bool isAccepted)
     {
         var route = context.GetEndpoint()?.Metadata.GetMetadata<RouteDescription>();
-        IEnumerable<Part> path = isAccepted ? [new($"{context.Request.Method} {context.Request.Path}")] : SplitPath();
+        var sent = $"{context.Request.Method} {context.Request.Path}";
+        IEnumerable<Part> path = isAccepted ? [new(sent, context.Request.Path.Value)] : SplitPath();
         return JoinAsync(path.Concat(SplitQuery(route)).Concat(SplitBody(route)), isAccepted);
     }
 
-    /// <summary>True if a value cannot be a token. The node's own replica decides on tenants, so that no leader is needed.</summary>
-    public async Task<bool> IsKnownAsync(string value)
+    /// <summary>True if a value cannot be a token. The node's own replica decides on the names, so that no leader is needed.</summary>
+    private async Task<bool> IsHarmlessAsync(string value)
     {
-        if (_known.Contains(value) || TokenRoles.Find(value) is not null
-            || (value.Length < TokenFile.MinLength && long.TryParse(value, CultureInfo.InvariantCulture, out _)))
+        if (value.Length < TokenFile.MinLength || _known.Contains(value))
             return true;
-        var exists = cluster?.Invoke().Nodes.Any(node => node.Name == value) is true || await IsTenantAsync(value);
+        var exists = cluster?.Invoke().Nodes.Any(node => node.Name == value) is true || await IsInCatalogueAsync(value);
         if (exists)
             _known.Add(value);
         return exists;
     }
 
-    private async Task<bool> IsTenantAsync(string name)
+    private async Task<bool> IsInCatalogueAsync(string name)
     {
+        if (tenants is null || _hasCatalogueFailed || name.Length > MaxCharacters)
+            return false;
         try
         {
-            return tenants is not null && !_hasCatalogueFailed && RaftKvOptions.IsName(name)
-                && await tenants.ReadLocalRecordAsync(name, CancellationToken.None) is not null;
+            return (RaftKvOptions.IsName(name) && await tenants.ReadLocalRecordAsync(name, CancellationToken.None) is not null)
+                || await tenants.Parts.Catalogue.HasLocalRecordAsync(TokenRecord.NameKeyOf(name), CancellationToken.None);
         }
         catch (RaftKvException)
         {
@@ -71,12 +72,16 @@ internal sealed class LoggedRequest(HttpContext context, TenantDirectory? tenant
         var line = new StringBuilder();
         foreach (var (text, value) in parts)
         {
-            if (line.Append(value is null || isAccepted || await IsKnownAsync(value) ? text : Hidden).Length > MaxCharacters)
+            var isShown = value is null || (isAccepted ? !IsOwnToken(value) : await IsHarmlessAsync(value));
+            if (line.Append(isShown ? GeneratedToken.HideIn(text) : Hidden).Length > MaxCharacters)
                 return $"{line.ToString(0, MaxCharacters)}...";
         }
 
         return line.ToString();
     }
+
+    /// <summary>Only an administrator's token can have any form, and the one at hand is that of the request.</summary>
+    private bool IsOwnToken(string value) => _token is { Length: >= TokenFile.MinLength } && value.Contains(_token, StringComparison.Ordinal);
 
     private IEnumerable<Part> SplitPath()
     {

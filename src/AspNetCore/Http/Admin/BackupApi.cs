@@ -46,7 +46,7 @@ internal static class BackupApi
         catch (RaftKvException e) when (context.Response.HasStarted)
         {
             // The last piece of the backup has the reason.
-            RequestNotes.SetProblem(context, Problem.Of(e).Code);
+            RequestNotes.SetProblem(context, Problem.Of(e));
         }
     }
 

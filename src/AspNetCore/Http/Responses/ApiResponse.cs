@@ -197,8 +197,6 @@ internal static class ApiResponse
         {
             if (e is OutcomeUnknownException { Request.Session: not 0 } unknown)
                 RequestNotes.ReportUnknownWrite(context, unknown);
-            if (e is PartialDeleteException)
-                RequestNotes.SetPartlyDone(context);
             await Problem.Of(e).WriteAsync(context);
         }
     }

@@ -71,7 +71,7 @@ internal sealed record Problem(ProblemCode Code, string Detail)
     public Task WriteAsync(HttpContext context)
     {
         var problem = this with { Detail = PrintableText.OfLine(Detail) };
-        RequestNotes.SetProblem(context, Code);
+        RequestNotes.SetProblem(context, this);
         if (IsRequested(context.Request))
         {
             context.Response.Headers.Append(HeaderNames.Vary, HeaderNames.Accept);

@@ -5,13 +5,13 @@ namespace RaftKv.AspNetCore.Http;
 /// <summary>Keeps facts about a request for its middleware, such as <see cref="ActionLog"/>.</summary>
 internal static class RequestNotes
 {
-    private static readonly object BodyKey = new(), ProblemKey = new(), UnknownWriteKey = new(), WriteRoleKey = new(), PartlyDoneKey = new();
+    private static readonly object BodyKey = new(), ProblemKey = new(), UnknownWriteKey = new(), WriteRoleKey = new();
 
     /// <summary>Stores the body of a request for the log.</summary>
     public static void SetBody(HttpContext context, byte[] body) => context.Items[BodyKey] = body;
 
-    /// <summary>Stores the code of a refusal for the log. Its sentence can quote a value.</summary>
-    public static void SetProblem(HttpContext context, ProblemCode problem) => context.Items[ProblemKey] = problem;
+    /// <summary>Stores the problem of a failed request for the log.</summary>
+    public static void SetProblem(HttpContext context, Problem problem) => context.Items[ProblemKey] = problem;
 
     /// <summary>Sets the handler that gets the error of a write with an unknown outcome, before the response begins.</summary>
     public static void SetUnknownWriteHandler(HttpContext context, Action<OutcomeUnknownException> handler) =>
@@ -28,13 +28,7 @@ internal static class RequestNotes
 
     public static WriteRole? FindWriteRole(HttpContext context) => context.Items.TryGetValue(WriteRoleKey, out var role) ? (WriteRole?)role : null;
 
-    /// <summary>Tells the log that a failed request may have had an effect, whatever its status.</summary>
-    public static void SetPartlyDone(HttpContext context) => context.Items[PartlyDoneKey] = null;
-
-    public static bool IsPartlyDone(HttpContext context) => context.Items.ContainsKey(PartlyDoneKey);
-
     public static byte[]? FindBody(HttpContext context) => context.Items.TryGetValue(BodyKey, out var body) ? (byte[]?)body : null;
 
-    public static ProblemCode? FindProblem(HttpContext context) =>
-        context.Items.TryGetValue(ProblemKey, out var problem) ? (ProblemCode?)problem : null;
+    public static Problem? FindProblem(HttpContext context) => context.Items.TryGetValue(ProblemKey, out var problem) ? (Problem?)problem : null;
 }

@@ -103,7 +103,7 @@ public sealed class AuditTrailTests
         var entries = (await trail.ListAsync(null, null, 10, default)).Entries;
         Assert.Equal(
             ["client createTenant PUT /v1/tenants/users 201", "client createToken POST /v1/tenants/users/tokens 201",
-                "client dropTenant DELETE /v1/tenants/(hidden) 404 unknown-tenant"],
+                "client dropTenant DELETE /v1/tenants/nobody 404 unknown-tenant"],
             entries.Select(e => $"{e.Who} {e.Action} {e.Detail} {e.Outcome}").Order(StringComparer.Ordinal));
         Assert.All(entries, e => Assert.Equal("n1", e.Node));
     }
