@@ -94,7 +94,18 @@ public static class FullHeap
     }
 
     /// <summary>Blocks between two attempts, each of which costs a full collection.</summary>
-    public static void Pause() => Thread.Sleep(PauseMilliseconds);
+    public static void Pause()
+    {
+        try
+        {
+            Thread.Sleep(PauseMilliseconds);
+        }
+        catch (OutOfMemoryException)
+        {
+            // The runtime allocates at a thread's first sleep.
+            Thread.Yield();
+        }
+    }
 
     /// <summary>Learns of the work that is lost between its creation and its disposal.</summary>
     public sealed class Watcher : IDisposable

@@ -87,9 +87,17 @@ internal static class FullHeapApplication
     /// <summary>Fills the heap to its last byte, and keeps it full until the handler of the shard's failure has tried to allocate.</summary>
     private static void FailShardInFullHeap(RaftKvNode node)
     {
-        // The runtime's threads can fail too. Those of the node must not rely on a handler.
-        ExceptionHandling.SetUnhandledExceptionHandler(static _ => Thread.CurrentThread.Name is not ['r', 'a', 'f', 't', ..]);
         var held = new object[100_000];
+        // The runtime's threads can fail too. Those of the node must not rely on a handler.
+        ExceptionHandling.SetUnhandledExceptionHandler(_ =>
+        {
+            if (Thread.CurrentThread.Name is ['r', 'a', 'f', 't', ..])
+                return false;
+            // The runtime allocates at the end of a thread, and ends the process if that fails.
+            while (Volatile.Read(ref held[0]) is not null)
+                Thread.Yield();
+            return true;
+        });
         var collections = int.MaxValue;
         var release = new Thread(() =>
         {
