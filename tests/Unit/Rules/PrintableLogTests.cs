@@ -118,9 +118,11 @@ public sealed partial class PrintableLogTests
         Assert.All(requests, request => Assert.Contains($"Detail = {request.Sent}, ", everything, StringComparison.Ordinal));
     }
 
-    [Fact]
+    [Theory]
     [Trait(Tier.Name, Tier.Gate)]
-    public async Task An_action_that_breaks_off_is_logged_with_its_values()
+    [InlineData(false, "the client disconnected before the end")]
+    [InlineData(true, "the node failed to answer")]
+    public async Task An_action_that_breaks_off_is_logged_with_its_values(bool hasDefect, string outcome)
     {
         const string Path = "/v1/tenants/shop/range", Query = "?prefix=sessions-of-last-year";
         await using var cluster = new RuleCluster();
@@ -134,9 +136,10 @@ public sealed partial class PrintableLogTests
         var route = new RouteDescription(AuditTrail.DeleteRange, "") { Parameters = [new("prefix", typeof(string), "")] };
         var pattern = RoutePatternFactory.Parse("/v1/tenants/{name}/range");
         context.SetEndpoint(new RouteEndpoint(static _ => Task.CompletedTask, pattern, 0, new(route), null));
-        await new ActionLog(log, cluster.Tenants, node.Node.Describe).RunAsync(context, static _ => Task.CompletedTask);
-        Assert.EndsWith($": DELETE {Path}{Query}: the client disconnected before the end",
-            Assert.Single(application.Lines), StringComparison.Ordinal);
+        var failure = await Record.ExceptionAsync(() => new ActionLog(log, cluster.Tenants, node.Node.Describe)
+            .RunAsync(context, _ => hasDefect ? throw new InvalidOperationException() : Task.CompletedTask));
+        Assert.Equal(hasDefect, failure is not null);
+        Assert.EndsWith($": DELETE {Path}{Query}: {outcome}", Assert.Single(application.Lines), StringComparison.Ordinal);
     }
 
     [Theory]

@@ -35,7 +35,7 @@ internal sealed class ActionLog(AdministrationLog log, TenantDirectory? tenants,
         }
         catch
         {
-            (began ?? Begin(await logged.DescribeAsync(isAccepted: true)))?.End("the node failed to answer");
+            await EndAsync("the node failed to answer", isAccepted: true);
             throw;
         }
 
@@ -46,9 +46,14 @@ internal sealed class ActionLog(AdministrationLog log, TenantDirectory? tenants,
             return;
         var result = context.RequestAborted.IsCancellationRequested ? "the client disconnected before the end"
             : problem is null ? $"{status}" : $"{status} {Problem.NameOf(problem.Code)}";
-        var action = await logged.DescribeAsync(isAccepted: !isRefused);
-        log.Add(role, AddressOf(context), action, result);
-        (began ?? Begin(action))?.End(result, action);
+        await EndAsync(result, isAccepted: !isRefused);
+
+        async Task EndAsync(string outcome, bool isAccepted)
+        {
+            var action = await logged.DescribeAsync(isAccepted);
+            log.Add(role, AddressOf(context), action, outcome);
+            (began ?? Begin(action))?.End(outcome, action);
+        }
 
         string NameOf(Endpoint route) => route.Metadata.GetMetadata<RouteDescription>()?.Name ?? request.Method;
 
