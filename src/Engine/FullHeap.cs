@@ -55,8 +55,20 @@ public static class FullHeap
         }
     }
 
-    /// <summary>Returns the body of a thread that starts its loop again after a failed allocation. That must lose no work.</summary>
-    public static ThreadStart Restarting(Action loop) => () =>
+    /// <summary>
+    /// Returns the body of a thread that can wait and end in a full heap. The runtime allocates at a thread's first wait and at its end, and
+    /// ends the process if the latter fails.
+    /// </summary>
+    public static ThreadStart ThreadOf(Action work) => () =>
+    {
+        PrepareWaits();
+        work();
+        for (var end = Environment.TickCount64 + LongestWait; !HasRoom() && Environment.TickCount64 < end;)
+            Pause();
+    };
+
+    /// <summary>Like <see cref="ThreadOf"/>, for a loop that starts again after a failed allocation. That must lose no work.</summary>
+    public static ThreadStart Restarting(Action loop) => ThreadOf(() =>
     {
         while (true)
         {
@@ -70,7 +82,7 @@ public static class FullHeap
                 Pause();
             }
         }
-    };
+    });
 
     /// <summary>Calls the handler of a failure when the heap has room, and again if it fails for lack of memory. Blocks.</summary>
     /// <param name="handler">Must have been created before the failure: even a static lambda is allocated at its first use.</param>
@@ -81,7 +93,7 @@ public static class FullHeap
             try
             {
                 // A handler runs static constructors, which get no second attempt.
-                GC.KeepAlive(GC.AllocateUninitializedArray<byte>(ProbeBytes));
+                Probe();
                 handler(failure);
                 return;
             }
@@ -102,8 +114,38 @@ public static class FullHeap
         }
         catch (OutOfMemoryException)
         {
-            // The runtime allocates at a thread's first sleep.
+            // This thread has never waited.
             Thread.Yield();
+        }
+    }
+
+    private static void Probe() => GC.KeepAlive(GC.AllocateUninitializedArray<byte>(ProbeBytes));
+
+    private static bool HasRoom()
+    {
+        try
+        {
+            Probe();
+            return true;
+        }
+        catch (OutOfMemoryException)
+        {
+            return false;
+        }
+    }
+
+    private static void PrepareWaits()
+    {
+        try
+        {
+            var gate = new object();
+            lock (gate)
+                Monitor.Wait(gate, 0);
+        }
+        catch (OutOfMemoryException)
+        {
+            // The work meets the full heap too, and handles it.
+            return;
         }
     }
 

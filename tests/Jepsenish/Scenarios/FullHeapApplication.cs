@@ -106,6 +106,12 @@ internal static class FullHeapApplication
             Array.Clear(held);
         });
         release.Start();
+        var ending = FullHeap.ThreadOf(() =>
+        {
+            while (Volatile.Read(ref collections) == int.MaxValue)
+                Thread.Yield();
+        });
+        new Thread(ending) { Name = "raftkv-ending" }.Start();
         node.Runtime.Shards[0].Inbox.Post(() =>
         {
             for (var (count, size) = (0, 1 << 20); ; size /= 4)

@@ -49,7 +49,7 @@ internal sealed class ShardThread : IDisposable
     {
         _heap = new FullHeap.Watcher();
         Action<Exception> stopFailed = failure => StopFailed(shard, failure, onFailure);
-        _thread = new Thread(() => Run(shard, log, stopFailed)) { Name = _name, IsBackground = true };
+        _thread = new Thread(FullHeap.ThreadOf(() => Run(shard, log, stopFailed))) { Name = _name, IsBackground = true };
         _thread.Start();
     }
 

@@ -266,7 +266,7 @@ internal sealed class CommandThread(bool isRealTime, Action wake) : ISlices
 
     private Thread StartThread()
     {
-        var thread = new Thread(Run) { Name = Name, IsBackground = true };
+        var thread = new Thread(FullHeap.ThreadOf(Run)) { Name = Name, IsBackground = true };
         thread.UnsafeStart();
         return thread;
     }

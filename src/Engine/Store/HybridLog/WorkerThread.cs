@@ -16,7 +16,7 @@ internal sealed class WorkerThread : IDisposable
 
     public WorkerThread(string name)
     {
-        _thread = new Thread(Run) { IsBackground = true, Name = name };
+        _thread = new Thread(FullHeap.ThreadOf(Run)) { IsBackground = true, Name = name };
         _thread.Start();
     }
 

@@ -140,7 +140,7 @@ public sealed class WalWriter : IDisposable
         _writes = writes;
         _log.OnBackgroundWork = () => _wake.Set();
         Action<WalWriter> run = static writer => writer.RunThread();
-        _thread = new Thread(() => FullHeap.Guard(run, this)) { IsBackground = true, Name = "raftkv-log" };
+        _thread = new Thread(FullHeap.ThreadOf(() => FullHeap.Guard(run, this))) { IsBackground = true, Name = "raftkv-log" };
         _thread.Start();
     }
 
