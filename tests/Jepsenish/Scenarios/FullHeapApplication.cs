@@ -108,7 +108,7 @@ internal static class FullHeapApplication
         release.Start();
         var ending = FullHeap.ThreadOf(() =>
         {
-            while (Volatile.Read(ref collections) == int.MaxValue)
+            while (!node.Failure.IsCompleted && GC.CollectionCount(GC.MaxGeneration) - Volatile.Read(ref collections) < 10)
                 Thread.Yield();
         });
         new Thread(ending) { Name = "raftkv-ending" }.Start();
