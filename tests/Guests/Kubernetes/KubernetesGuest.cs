@@ -87,8 +87,14 @@ internal sealed class KubernetesGuest : IDisposable
     public void Save(Manifest manifest) =>
         File.WriteAllText(Path.Combine(_folder.CreateSubdirectory("deploy").FullName, "kubernetes.yaml"), manifest.Text);
 
-    /// <summary>Runs lines of bash on the host, up to the first one that fails. That fails the test.</summary>
-    public async Task<string> RunAsync(string script) => (await TryAsync(script)).Require(script);
+    /// <summary>Runs lines of bash on the host, up to the first one that fails. That fails the test, and logs the pods' last lines.</summary>
+    public async Task<string> RunAsync(string script)
+    {
+        var outcome = await TryAsync(script);
+        if (outcome.ExitCode != 0)
+            await TryAsync("kubectl get pods; kubectl logs -l app=raftkv --prefix --tail 100");
+        return outcome.Require(script);
+    }
 
     /// <summary>Runs lines of bash on the host, up to the first one that fails.</summary>
     public async Task<Outcome> TryAsync(string script)

@@ -108,7 +108,7 @@ public class StatefulSetTests
 
     private static Task<string> AwaitPodsAsync(KubernetesGuest cluster, int count) => cluster.RunAsync($$"""
         for pod in pod/raftkv-{0..{{count - 1}}}; do kubectl wait --for=create $pod --timeout=10m; done
-        kubectl wait --for=condition=Ready pod -l app=raftkv --timeout=12m || { kubectl logs -l app=raftkv --prefix --tail 40; false; }
+        kubectl wait --for=condition=Ready pod -l app=raftkv --timeout=12m
         """);
 
     /// <summary>Checks that the pods are the members of one cluster, that none has crashed, and that each reads every acknowledged key.</summary>

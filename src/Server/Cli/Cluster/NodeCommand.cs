@@ -11,7 +11,7 @@ internal static class NodeCommand
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>Limit of a request during a drain. Moving replicas can keep a node busy, and a repeated removal could meet another node.</summary>
+    /// <summary>Limit of each request of a drain. Moving replicas can keep a node busy, and a repeated removal could meet another node.</summary>
     private static readonly TimeSpan DrainTimeout = TimeSpan.FromSeconds(150);
 
     /// <summary>Time for which a drain can stand still before the command fails with the reason.</summary>
@@ -51,8 +51,8 @@ internal static class NodeCommand
         command.SetAction(async (parsed, cancellation) =>
         {
             var drains = !parsed.GetValue(undo);
-            var answer = await NodeClient.SendAsync(parsed.GetValue(endpoint)!, drains ? HttpMethod.Put : HttpMethod.Delete,
-                PathOf(parsed, name) + "/drain", null, cancellation);
+            var answer = await SendDuringDrainAsync(
+                parsed.GetValue(endpoint)!, drains ? HttpMethod.Put : HttpMethod.Delete, PathOf(parsed, name) + "/drain", cancellation);
             if (drains)
                 answer = await WaitUntilDrainedAsync(parsed.GetValue(endpoint)!, parsed.GetValue(name)!, cancellation);
             NodeClient.Print<List<MemberDescription>>(parsed.GetValue(endpoint)!, answer, parsed.GetValue(json), Show);
@@ -76,7 +76,7 @@ internal static class NodeCommand
             var (at, path) = (parsed.GetValue(endpoint)!, PathOf(parsed, name));
             Confirmation.Require(parsed, yes, $"This removes the node {parsed.GetValue(name)} for good: its data directory cannot be used again.",
                 parsed.GetValue(name));
-            await NodeClient.SendAsync(at, HttpMethod.Put, path + "/drain", null, cancellation);
+            await SendDuringDrainAsync(at, HttpMethod.Put, path + "/drain", cancellation);
             await WaitUntilDrainedAsync(at, parsed.GetValue(name)!, cancellation);
             await RemoveDrainedAsync(at, path, cancellation);
             Console.Out.WriteLine($"removed {parsed.GetValue(name)}");
