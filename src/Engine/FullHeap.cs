@@ -9,7 +9,7 @@ namespace RaftKv.Engine;
 /// </remarks>
 public static class FullHeap
 {
-    private const int PauseMilliseconds = 100, ProbeBytes = 64 << 10;
+    private const int PauseMilliseconds = 100, ProbeBytes = 64 << 10, ThreadEndBytes = 4 << 10;
 
     /// <summary>Milliseconds after which a heap that is still full ends the process, because no failure can be reported.</summary>
     private const int LongestWait = 30_000;
@@ -59,13 +59,16 @@ public static class FullHeap
     /// Returns the body of a thread that can wait and end in a full heap. The runtime allocates at a thread's first wait and at its end, and
     /// ends the process if the latter fails.
     /// </summary>
-    public static ThreadStart ThreadOf(Action work) => () =>
+    public static ThreadStart ThreadOf(Action work)
     {
-        PrepareWaits();
-        work();
-        for (var end = Environment.TickCount64 + LongestWait; !HasRoom() && Environment.TickCount64 < end;)
-            Pause();
-    };
+        Action prepare = WaitOnce, findRoom = static () => Probe(ThreadEndBytes);
+        return () =>
+        {
+            Repeat(prepare);
+            work();
+            Repeat(findRoom);
+        };
+    }
 
     /// <summary>Like <see cref="ThreadOf"/>, for a loop that starts again after a failed allocation. That must lose no work.</summary>
     public static ThreadStart Restarting(Action loop) => ThreadOf(() =>
@@ -93,7 +96,7 @@ public static class FullHeap
             try
             {
                 // A handler runs static constructors, which get no second attempt.
-                Probe();
+                Probe(ProbeBytes);
                 handler(failure);
                 return;
             }
@@ -119,33 +122,29 @@ public static class FullHeap
         }
     }
 
-    private static void Probe() => GC.KeepAlive(GC.AllocateUninitializedArray<byte>(ProbeBytes));
+    private static void Probe(int bytes) => GC.KeepAlive(GC.AllocateUninitializedArray<byte>(bytes));
 
-    private static bool HasRoom()
+    private static void WaitOnce()
     {
-        try
-        {
-            Probe();
-            return true;
-        }
-        catch (OutOfMemoryException)
-        {
-            return false;
-        }
+        var gate = new object();
+        lock (gate)
+            Monitor.Wait(gate, 0);
     }
 
-    private static void PrepareWaits()
+    /// <summary>Repeats a step while the heap has no room for it, for at most <see cref="LongestWait"/>.</summary>
+    private static void Repeat(Action step)
     {
-        try
+        for (var end = Environment.TickCount64 + LongestWait; Environment.TickCount64 < end;)
         {
-            var gate = new object();
-            lock (gate)
-                Monitor.Wait(gate, 0);
-        }
-        catch (OutOfMemoryException)
-        {
-            // The work meets the full heap too, and handles it.
-            return;
+            try
+            {
+                step();
+                return;
+            }
+            catch (OutOfMemoryException)
+            {
+                Pause();
+            }
         }
     }
 

@@ -34,7 +34,8 @@ internal sealed partial class ContainerKeeper(ClientSockets? sockets, bool isEmb
     {
         var last = _thread;
         var watch = FullHeap.Restarting(() => Watch(cancellationToken));
-        _thread = Task.Factory.StartNew(watch.Invoke, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        _thread = Task.Factory.StartNew(
+            watch.Invoke, CancellationToken.None, TaskCreationOptions.LongRunning | TaskCreationOptions.HideScheduler, OwnThreads.Scheduler);
         return last;
     }
 

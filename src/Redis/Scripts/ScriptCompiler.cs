@@ -1,3 +1,4 @@
+using RaftKv.Engine;
 using RaftKv.Redis.Execution;
 using RaftKv.Redis.Scripts.Interpreter;
 
@@ -47,7 +48,8 @@ internal sealed class ScriptCompiler(ServerContext server, KnownScripts scripts)
                 var compilation = new Compilation(server, tenant);
                 session.Prepared = compilation;
                 task = compilation.Work = Task.Factory.StartNew(() => CompileAll(tenant, scope, sources, compilation), CancellationToken.None,
-                    TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously, TaskScheduler.Default);
+                    TaskCreationOptions.LongRunning | TaskCreationOptions.HideScheduler | TaskCreationOptions.RunContinuationsAsynchronously,
+                    OwnThreads.Scheduler);
                 _running.Add(scope, task);
             }
 

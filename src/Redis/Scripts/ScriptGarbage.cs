@@ -1,3 +1,4 @@
+using RaftKv.Engine;
 using RaftKv.Hosting.Requests;
 
 namespace RaftKv.Redis.Scripts;
@@ -45,5 +46,6 @@ internal sealed class ScriptGarbage(long heapLimit, Func<bool, long> measureHeap
     }
 
     private async Task CollectAsync() => await Task.Factory.StartNew(() => measureHeap(true), CancellationToken.None,
-        TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously, TaskScheduler.Default).ConfigureAwait(false);
+        TaskCreationOptions.LongRunning | TaskCreationOptions.HideScheduler | TaskCreationOptions.RunContinuationsAsynchronously,
+        OwnThreads.Scheduler).ConfigureAwait(false);
 }

@@ -35,4 +35,9 @@ public sealed class FullHeapThreadTests
         Assert.Equal(["src/Engine/Sockets/SocketHolder.cs", "src/Server/Cli/Terminal/LiveScreen.cs"], SourceTree.Files("src")
             .Where(file => file.Code.Split("new Thread(").Skip(1).Any(rest => !rest.StartsWith("FullHeap.", StringComparison.Ordinal)))
             .Select(file => file.Path));
+
+    [Fact]
+    public void Each_task_with_a_thread_of_its_own_is_prepared_for_it() => Assert.All(
+        SourceTree.Files("src").SelectMany(file => file.Code.Split("TaskCreationOptions.LongRunning").Skip(1)),
+        rest => Assert.Contains("OwnThreads.Scheduler", rest.Split(';')[0], StringComparison.Ordinal));
 }

@@ -1,4 +1,5 @@
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Strings;
@@ -25,7 +26,8 @@ internal static class RecoveryWarmUp
             return;
         try
         {
-            _ = Task.Factory.StartNew(Run, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+            _ = Task.Factory.StartNew(
+                Run, CancellationToken.None, TaskCreationOptions.LongRunning | TaskCreationOptions.HideScheduler, OwnThreads.Scheduler);
         }
         catch (TaskSchedulerException)
         {

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using RaftKv.Engine;
 using RaftKv.Engine.Sockets;
 
 namespace RaftKv.Hosting.Node;
@@ -43,8 +44,8 @@ internal static class WarmUp
         {
             if (_hasRun)
                 return;
-            await Task.Factory.StartNew(() => Run(cancellationToken), cancellationToken, TaskCreationOptions.LongRunning, TaskScheduler.Default)
-                .ConfigureAwait(false);
+            await Task.Factory.StartNew(() => Run(cancellationToken), cancellationToken,
+                TaskCreationOptions.LongRunning | TaskCreationOptions.HideScheduler, OwnThreads.Scheduler).ConfigureAwait(false);
         }
         finally
         {
