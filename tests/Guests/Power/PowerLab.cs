@@ -8,6 +8,8 @@ namespace RaftKv.Tests.Guests.Power;
 /// <summary>Shares one guest and one recording of each file system between the tests, and checks cuts.</summary>
 public sealed class PowerLab : IDisposable
 {
+    private const int FillingBytes = 128 << 10, MostFillingWrites = 128;
+
     private static readonly string Server = RealCluster.BuiltServer();
 
     private readonly PowerMachine _machine = new();
@@ -68,8 +70,13 @@ public sealed class PowerLab : IDisposable
                 return [$"the node does not start: {log}"];
             using var client = await _machine.ConnectAsync();
             var problems = await recording.History.CompareAsync(client, cut.At, cut.At);
-            if (await client.AskAsync("SET", "refused", "value") is { ErrorCode: not "CLUSTERDOWN" } reply)
-                problems.Add($"the disk is not full: a write gets {reply.Text}");
+            // A start deletes the files that the cut has left over, which can make room for some writes.
+            var (writes, value) = (0, new string('v', FillingBytes));
+            var reply = await client.AskAsync("SET", "filling", value);
+            while (!reply.IsError && ++writes < MostFillingWrites)
+                reply = await client.AskAsync("SET", $"filling:{writes}", value);
+            if (reply.ErrorCode != "CLUSTERDOWN")
+                problems.Add($"the disk is not full: after {writes} writes, one gets {reply.Text}");
             await _machine.KillServerAsync();
             return problems;
         }
