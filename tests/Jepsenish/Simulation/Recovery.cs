@@ -32,8 +32,8 @@ internal sealed class Recovery(Cluster cluster, Action<long> runUntil)
     private long TimeToCatchUp => cluster.Options.AppendBytes < 1 << 20 || cluster.Options.InflightMessages < 16 ? 20 * Second : 0;
 
     /// <summary>
-    /// Older groups do not announce the size of a snapshot. A follower whose disk was too small for one cannot tell that room has returned,
-    /// so it waits out its pause of 30 s. The leader's next repetition follows within another 30 s.
+    /// Older groups do not announce the size of a snapshot. A follower whose disk was too small for one can miss that room has returned,
+    /// and wait out its pause of 30 s. The leader's next repetition follows within another 30 s.
     /// </summary>
     private long PauseOfSnapshots => cluster.Options.Faults.Any(fault => fault.Kind == FaultKind.SmallDisk)
         && cluster.Running.SelectMany(p => p.Replicas).All(r => r.Machine.Level < HeartbeatAcknowledged.SpaceLevel) ? 60 * Second : 0;

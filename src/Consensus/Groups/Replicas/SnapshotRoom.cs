@@ -21,6 +21,9 @@ internal sealed partial class SnapshotRoom(Replica replica, ReplicaContext conte
 
     // The room that dropping the old state frees; zero if it must stay.
     private StateSize _droppable;
+
+    // Stands in for a size that is not announced: the disk's room when the last such snapshot began. Memory does not grow, so it has no stand-in.
+    private long _triedBytes = long.MaxValue;
     private long _reportAt = long.MinValue;
 
     /// <summary>What the receiver does with a chunk.</summary>
@@ -49,6 +52,8 @@ internal sealed partial class SnapshotRoom(Replica replica, ReplicaContext conte
     /// </summary>
     public bool TryReserve(SnapshotChunk chunk)
     {
+        if (chunk.DiskBytes == 0 && context.Space.MeasureRoom() is var tried)
+            _triedBytes = Math.Max(ShortSnapshot, tried.UntilFull + tried.Garbage);
         if (chunk.DiskBytes == 0 || replica.Group == NodeConfiguration.MetaGroup)
             return true;
         _promised = new StateSize(chunk.DiskBytes, chunk.IndexBytes);
@@ -78,9 +83,9 @@ internal sealed partial class SnapshotRoom(Replica replica, ReplicaContext conte
         return false;
     }
 
-    /// <summary>True if twice the snapshot's announced size fits beside the old state.</summary>
+    /// <summary>True if twice the snapshot's size fits beside the old state. Without a size, the room must have doubled since the last try.</summary>
     public bool HasAmpleRoomFor(SnapshotChunk chunk) =>
-        chunk.DiskBytes != 0 && !context.Health.IsSpaceCritical && chunk.DiskBytes <= context.Space.MeasureRoom().UntilCritical / 2
+        !context.Health.IsSpaceCritical && (chunk.DiskBytes == 0 ? _triedBytes : chunk.DiskBytes) <= context.Space.MeasureRoom().UntilCritical / 2
         && chunk.IndexBytes <= (Memory.Budget.ShortAt - Memory.Budget.DataBytes) / 2;
 
     public void Release()
@@ -118,6 +123,7 @@ internal sealed partial class SnapshotRoom(Replica replica, ReplicaContext conte
             return Verdict.DropOldState;
         if (data <= budget.Ceiling)
             return Verdict.Write;
+        _triedBytes = long.MaxValue;
         Report(isMemory: true);
         return Verdict.GiveUp;
     }
