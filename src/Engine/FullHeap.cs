@@ -87,6 +87,43 @@ public static class FullHeap
         }
     });
 
+    /// <summary>Runs work on a new thread. Unlike a long-running task, it waits for room before it stores the outcome, which allocates.</summary>
+    /// <exception cref="OutOfMemoryException">The thread cannot start.</exception>
+    public static Task<T> RunOnThread<T>(Func<T> work, TaskCreationOptions options = TaskCreationOptions.None)
+    {
+        var (outcome, result, failure) = (new TaskCompletionSource<T>(options), default(T)!, (Exception?)null);
+        Action complete = () =>
+        {
+            Probe(ThreadEndBytes);
+            _ = failure is null ? outcome.TrySetResult(result) : outcome.TrySetException(failure);
+        };
+        new Thread(ThreadOf(Run)) { Name = "raftkv-task", IsBackground = true }.Start();
+        return outcome.Task;
+
+        void Run()
+        {
+            try
+            {
+                result = work();
+            }
+#pragma warning disable CA1031 // the task gets it
+            catch (Exception e)
+#pragma warning restore CA1031
+            {
+                failure = e;
+            }
+
+            Repeat(complete);
+        }
+    }
+
+    /// <inheritdoc cref="RunOnThread{T}"/>
+    public static Task RunOnThread(Action work, TaskCreationOptions options = TaskCreationOptions.None) => RunOnThread(() =>
+    {
+        work();
+        return true;
+    }, options);
+
     /// <summary>Calls the handler of a failure when the heap has room, and again if it fails for lack of memory. Blocks.</summary>
     /// <param name="handler">Must have been created before the failure: even a static lambda is allocated at its first use.</param>
     public static void Handle(Action<Exception> handler, Exception failure)

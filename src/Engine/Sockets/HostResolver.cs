@@ -20,9 +20,7 @@ public sealed class HostResolver(Func<string, Task<IPAddress[]>> lookUp)
     private readonly Dictionary<string, Entry> _names = new(StringComparer.OrdinalIgnoreCase);
 
     /// <summary>The resolver of this process. Each look-up has its own thread, because slow ones would exhaust a small thread pool.</summary>
-    public static HostResolver Shared { get; } = new(static host =>
-        Task.Factory.StartNew(() => Dns.GetHostAddresses(host), CancellationToken.None,
-            TaskCreationOptions.LongRunning | TaskCreationOptions.HideScheduler, OwnThreads.Scheduler));
+    public static HostResolver Shared { get; } = new(static host => FullHeap.RunOnThread(() => Dns.GetHostAddresses(host)));
 
     /// <summary>Returns at least one address of a host: the present ones if DNS answers at once, and otherwise the last known ones.</summary>
     /// <exception cref="SocketException">The look-up has failed, and no address is known.</exception>

@@ -34,8 +34,7 @@ internal sealed partial class ContainerKeeper(ClientSockets? sockets, bool isEmb
     {
         var last = _thread;
         var watch = FullHeap.Restarting(() => Watch(cancellationToken));
-        _thread = Task.Factory.StartNew(
-            watch.Invoke, CancellationToken.None, TaskCreationOptions.LongRunning | TaskCreationOptions.HideScheduler, OwnThreads.Scheduler);
+        _thread = FullHeap.RunOnThread(watch.Invoke);
         return last;
     }
 

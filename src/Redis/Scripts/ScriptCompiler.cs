@@ -47,9 +47,8 @@ internal sealed class ScriptCompiler(ServerContext server, KnownScripts scripts)
             {
                 var compilation = new Compilation(server, tenant);
                 session.Prepared = compilation;
-                task = compilation.Work = Task.Factory.StartNew(() => CompileAll(tenant, scope, sources, compilation), CancellationToken.None,
-                    TaskCreationOptions.LongRunning | TaskCreationOptions.HideScheduler | TaskCreationOptions.RunContinuationsAsynchronously,
-                    OwnThreads.Scheduler);
+                task = compilation.Work = FullHeap.RunOnThread(
+                    () => CompileAll(tenant, scope, sources, compilation), TaskCreationOptions.RunContinuationsAsynchronously);
                 _running.Add(scope, task);
             }
 

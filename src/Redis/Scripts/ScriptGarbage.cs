@@ -45,7 +45,6 @@ internal sealed class ScriptGarbage(long heapLimit, Func<bool, long> measureHeap
         await collection.WaitAsync(LongestWait).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    private async Task CollectAsync() => await Task.Factory.StartNew(() => measureHeap(true), CancellationToken.None,
-        TaskCreationOptions.LongRunning | TaskCreationOptions.HideScheduler | TaskCreationOptions.RunContinuationsAsynchronously,
-        OwnThreads.Scheduler).ConfigureAwait(false);
+    private async Task CollectAsync() =>
+        await FullHeap.RunOnThread(() => measureHeap(true), TaskCreationOptions.RunContinuationsAsynchronously).ConfigureAwait(false);
 }

@@ -106,12 +106,12 @@ internal static class FullHeapApplication
             Array.Clear(held);
         });
         release.Start();
-        var ending = FullHeap.ThreadOf(() =>
+        new Thread(FullHeap.ThreadOf(AwaitFullHeap)) { Name = "raftkv-ending" }.Start();
+        var failing = FullHeap.RunOnThread(() =>
         {
-            while (!node.Failure.IsCompleted && GC.CollectionCount(GC.MaxGeneration) - Volatile.Read(ref collections) < 10)
-                Thread.Yield();
+            AwaitFullHeap();
+            AllocateTooMuch(null);
         });
-        new Thread(ending) { Name = "raftkv-ending" }.Start();
         node.Runtime.Shards[0].Inbox.Post(() =>
         {
             for (var (count, size) = (0, 1 << 20); ; size /= 4)
@@ -131,5 +131,12 @@ internal static class FullHeapApplication
             }
         });
         release.Join();
+        Assert.IsType<OutOfMemoryException>(Assert.Throws<AggregateException>(failing.Wait).InnerException);
+
+        void AwaitFullHeap()
+        {
+            while (!node.Failure.IsCompleted && GC.CollectionCount(GC.MaxGeneration) - Volatile.Read(ref collections) < 10)
+                Thread.Yield();
+        }
     }
 }

@@ -83,7 +83,7 @@ internal static partial class CoreFeatureRules
 
     // Names that have nothing to do with work queues. A new data structure with Queue in its name is added here.
     [GeneratedRegex(@"(?:Concurrent|Priority|Fair|Log|Send|Listener|Callback|Partition|Reservation|Aio|Uring|Device|AdmitTo|[Ss]kips|\bAdd)Queue"
-        + @"|(?<!ValueKind\.)\bQueue\b|Queue(?:d|Prefetch|Depth|Of\b|Task\b|UserWorkItem)")]
+        + @"|(?<!ValueKind\.)\bQueue\b|Queue(?:d|Prefetch|Depth|Of\b|UserWorkItem)")]
     private static partial Regex OtherQueueName();
 
     // IsInScript only compares ScriptTime with 0.

@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using RaftKv.Engine;
 using RaftKv.Tests.Unit.Architecture;
 using Xunit;
@@ -5,7 +6,7 @@ using Xunit;
 namespace RaftKv.Tests.Unit.Budgets;
 
 /// <summary>The threads of a node in a full heap. <c>FullHeapTests</c> lets one of them end in a real one.</summary>
-public sealed class FullHeapThreadTests
+public sealed partial class FullHeapThreadTests
 {
     [Fact]
     public void The_first_waits_of_a_thread_allocate_nothing()
@@ -33,11 +34,13 @@ public sealed class FullHeapThreadTests
     [Fact]
     public void Each_thread_of_a_node_is_prepared_for_it() =>
         Assert.Equal(["src/Engine/Sockets/SocketHolder.cs", "src/Server/Cli/Terminal/LiveScreen.cs"], SourceTree.Files("src")
-            .Where(file => file.Code.Split("new Thread(").Skip(1).Any(rest => !rest.StartsWith("FullHeap.", StringComparison.Ordinal)))
+            .Where(file => file.Code.Split("new Thread(").Skip(1).Any(rest => !PreparedBody().IsMatch(rest)))
             .Select(file => file.Path));
 
     [Fact]
-    public void Each_task_with_a_thread_of_its_own_is_prepared_for_it() => Assert.All(
-        SourceTree.Files("src").SelectMany(file => file.Code.Split("TaskCreationOptions.LongRunning").Skip(1)),
-        rest => Assert.Contains("OwnThreads.Scheduler", rest.Split(';')[0], StringComparison.Ordinal));
+    public void No_task_gets_a_thread_from_the_runtime() =>
+        Assert.DoesNotContain(SourceTree.Files("src"), file => file.Code.Contains("TaskCreationOptions.LongRunning", StringComparison.Ordinal));
+
+    [GeneratedRegex(@"^(FullHeap\.)?(ThreadOf|Restarting)\(")]
+    private static partial Regex PreparedBody();
 }

@@ -26,10 +26,9 @@ internal static class RecoveryWarmUp
             return;
         try
         {
-            _ = Task.Factory.StartNew(
-                Run, CancellationToken.None, TaskCreationOptions.LongRunning | TaskCreationOptions.HideScheduler, OwnThreads.Scheduler);
+            _ = FullHeap.RunOnThread(Run);
         }
-        catch (TaskSchedulerException)
+        catch (OutOfMemoryException)
         {
             // The process is at its limit of threads.
         }

@@ -44,8 +44,7 @@ internal static class WarmUp
         {
             if (_hasRun)
                 return;
-            await Task.Factory.StartNew(() => Run(cancellationToken), cancellationToken,
-                TaskCreationOptions.LongRunning | TaskCreationOptions.HideScheduler, OwnThreads.Scheduler).ConfigureAwait(false);
+            await FullHeap.RunOnThread(() => Run(cancellationToken)).ConfigureAwait(false);
         }
         finally
         {
