@@ -64,9 +64,9 @@ public static class FullHeap
         Action prepare = WaitOnce, findRoom = static () => Probe(ThreadEndBytes);
         return () =>
         {
-            Repeat(prepare);
+            _ = Repeat(prepare);
             work();
-            Repeat(findRoom);
+            _ = Repeat(findRoom);
         };
     }
 
@@ -91,17 +91,14 @@ public static class FullHeap
     /// <exception cref="OutOfMemoryException">The thread cannot start.</exception>
     public static Task<T> RunOnThread<T>(Func<T> work, TaskCreationOptions options = TaskCreationOptions.None)
     {
-        var (outcome, result, failure) = (new TaskCompletionSource<T>(options), default(T)!, (Exception?)null);
-        Action complete = () =>
-        {
-            Probe(ThreadEndBytes);
-            _ = failure is null ? outcome.TrySetResult(result) : outcome.TrySetException(failure);
-        };
+        var outcome = new TaskCompletionSource<T>(options);
+        Action findRoom = static () => Probe(ThreadEndBytes);
         new Thread(ThreadOf(Run)) { Name = "raftkv-task", IsBackground = true }.Start();
         return outcome.Task;
 
         void Run()
         {
+            var (result, failure) = (default(T)!, (Exception?)null);
             try
             {
                 result = work();
@@ -113,7 +110,10 @@ public static class FullHeap
                 failure = e;
             }
 
-            Repeat(complete);
+            // The wait has no limit, because callers depend on the outcome. A completion that has failed halfway cannot be repeated.
+            while (!Repeat(findRoom))
+                Pause();
+            _ = failure is null ? outcome.TrySetResult(result) : outcome.TrySetException(failure);
         }
     }
 
@@ -168,21 +168,23 @@ public static class FullHeap
             Monitor.Wait(gate, 0);
     }
 
-    /// <summary>Repeats a step while the heap has no room for it, for at most <see cref="LongestWait"/>.</summary>
-    private static void Repeat(Action step)
+    /// <summary>Repeats a step while the heap has no room for it, for at most <see cref="LongestWait"/>. True if it has succeeded.</summary>
+    private static bool Repeat(Action step)
     {
         for (var end = Environment.TickCount64 + LongestWait; Environment.TickCount64 < end;)
         {
             try
             {
                 step();
-                return;
+                return true;
             }
             catch (OutOfMemoryException)
             {
                 Pause();
             }
         }
+
+        return false;
     }
 
     /// <summary>Learns of the work that is lost between its creation and its disposal.</summary>

@@ -28,7 +28,7 @@ internal static class RecoveryWarmUp
         {
             _ = FullHeap.RunOnThread(Run);
         }
-        catch (OutOfMemoryException)
+        catch (Exception e) when (e is OutOfMemoryException or ThreadStartException)
         {
             // The process is at its limit of threads.
         }
