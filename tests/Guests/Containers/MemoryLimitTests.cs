@@ -53,8 +53,8 @@ public sealed class MemoryLimitTests(DockerMachine machine)
 
         using var stop = new CancellationTokenSource();
         var writing = sentinels.WriteAsync(node, stop.Token);
-        var load = await guest.TryAsync($"DOTNET_EnableWriteXorExecute=0 dotnet {GuestPrograms.Path} load {mebibytes} "
-            + $"{values.Tenant} {values.Token} {copies.Tenant} {copies.Token}", 3 * Host.Patience);
+        var load = await guest.TryAsync("DOTNET_EnableWriteXorExecute=0 DOTNET_TieredPGO=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0 "
+            + $"dotnet {GuestPrograms.Path} load {mebibytes} {values.Tenant} {values.Token} {copies.Tenant} {copies.Token}", 3 * Host.Patience);
         await stop.CancelAsync();
         await writing;
         var peak = await container.AssertAliveAsync();

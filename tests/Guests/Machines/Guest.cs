@@ -11,6 +11,9 @@ namespace RaftKv.Tests.Guests.Machines;
 /// </summary>
 internal sealed class Guest : IDisposable
 {
+    /// <summary>At a random address, the emulator would translate a program's code again for each process.</summary>
+    private const string WithoutHardening = "norandmaps mitigations=off init_on_alloc=0";
+
     private readonly GuestOptions _options;
     private readonly string _image;
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("raftkv-guest-");
@@ -112,11 +115,11 @@ internal sealed class Guest : IDisposable
     public async Task BootAsync()
     {
         var card = _options.Link is var (network, number) ? network.CardOf(number) : ["-nic", "none"];
-        // The precompiled code of .NET needs AVX2, which Haswell has.
+        // The precompiled code of .NET needs AVX2, which Haswell has. With ERMS, the guest would copy memory byte by byte.
         _emulator = ServerProcess.Start("qemu-system-x86_64", [
-            "-nodefaults", "-no-reboot", "-display", "none", "-accel", "tcg", "-cpu", "Haswell",
+            "-nodefaults", "-no-reboot", "-display", "none", "-accel", "tcg", "-cpu", "Haswell,-erms",
             "-smp", $"{_options.Processors}", "-m", $"{_options.MemoryMiB}", "-kernel", $"{_image}/kernel", "-initrd", $"{_image}/initrd",
-            "-append", $"root=/dev/vda rw console=ttyS0 quiet mitigations=off panic=-1 net.ifnames=0 systemd.hostname={Name}",
+            "-append", $"root=/dev/vda rw console=ttyS0 quiet panic=-1 net.ifnames=0 systemd.hostname={Name} {WithoutHardening}",
             "-drive", $"file={InFolder("root.qcow2")},if=none,id=root,cache=unsafe", "-device", "virtio-blk-pci,drive=root",
             "-serial", $"file:{InFolder("console")}", "-device", "virtio-rng-pci", "-device", "virtio-serial-pci",
             "-chardev", $"socket,id=control,path={InFolder("control")},server=on,wait=off", "-device", "virtserialport,chardev=control,name=control",
