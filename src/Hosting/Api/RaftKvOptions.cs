@@ -521,12 +521,12 @@ public sealed class RaftKvOptions
 
     /// <summary>
     /// Number above which all new revisions and fencing tokens lie, for a cluster whose clocks are or were wrong. Defaults to 0.
-    /// Allowed: 0 to 8700000000000000.
+    /// Allowed: 0 to 9000000000000000.
     /// </summary>
     /// <remarks>Give it to all nodes. Revisions never go back, also when the option is removed. See docs/guide/locks.md.</remarks>
     [Setting(
         "Number above which all new revisions and fencing tokens lie, for a cluster whose clocks are or were wrong",
-        Minimum = 0, Maximum = RevisionClock.Highest)]
+        Minimum = 0, Maximum = RevisionClock.HighestFloor)]
     public long RevisionFloor { get; set => field = InRange(value); }
 
     /// <summary>

@@ -45,7 +45,7 @@ internal sealed class NodeBackups(
         var id = Registry.Cluster = $"{cluster:x16}";
         return new ClusterBackup(Cuts, cluster, _master, tenants.Catalogue.Clock)
         {
-            RecoveredAt = await tenants.Catalogue.ReadRecoveryTimeAsync(cancellationToken).ConfigureAwait(false),
+            Life = await tenants.Catalogue.ReadLifeAsync(link.Node, cancellationToken).ConfigureAwait(false),
             ReadSource = token => ReadSourceAsync(id, token),
             OnDelivered = header => BackupStatus.RecordManualAsync(Registry, RecordedPoint.Of(header), stopping),
         };

@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using RaftKv.Hosting.Settings;
 
 namespace RaftKv.Hosting.Cluster;
 
@@ -116,6 +117,18 @@ public sealed record ClusterDescription(IReadOnlyList<NodeDescription> Nodes, ui
     /// <summary>A warning for each port of the answering node that serves the network without access tokens; null if there is none.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public IReadOnlyList<string>? OpenPorts { get; init; }
+
+    /// <summary>
+    /// Seconds by which the revisions of the answering node are ahead of the date; 0 if they are not. Until the date has passed them, a recovery
+    /// or a restore needs a <see cref="RaftKvOptions.RevisionFloor"/>.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long RevisionLeadSeconds { get; init; }
+
+    /// <summary>Describes <see cref="RevisionLeadSeconds"/> for operators; null without a lead.</summary>
+    internal string? RevisionWarning => RevisionLeadSeconds <= 0 ? null
+        : $"{QuantityText.RoundTime(TimeSpan.FromSeconds(Math.Min(RevisionLeadSeconds, 1L << 35)))} ahead of the date. "
+            + "Until it has passed them, a recovery or a restore needs a --revision-floor, or fencing tokens can repeat";
 
     /// <summary>The id for operators, with that of the backups if those have begun under another one; null without an id.</summary>
     internal string? IdSummary => Id is null || (Backups?.Cluster ?? Id) == Id ? Id : $"{Id} (its backups continue those of {Backups!.Cluster})";

@@ -11,6 +11,7 @@ using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.State.Partitions;
+using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Faster;
 using RaftKv.Engine.Store.HybridLog;
 using RaftKv.Engine.Wal;
@@ -51,6 +52,9 @@ internal sealed class SurvivorRecovery
 
     public string Name => _identity.Name;
 
+    /// <summary>Number above which the new revisions begin. A survivor whose revisions are ahead of the date needs one, which can be 0.</summary>
+    public ulong? RevisionFloor { get; set; }
+
     private bool IsRehearsal => _disk is OverlayFileSystem;
 
     /// <summary>Opens the data directory of a stopped node. Changes nothing.</summary>
@@ -81,6 +85,10 @@ internal sealed class SurvivorRecovery
             Lost = [.. replicas.Select(r => r.Group).Except(logs.Held.Select(h => h.Group)).Order()],
             Missing = change.Plan.Missing,
             Unclaimed = change.Plan.Unclaimed,
+            Lives = change.Lives,
+            BackupCluster = $"{change.BackupCluster:x16}",
+            WallLead = replicas.FirstOrDefault(r => r.Group == logs.Held[^1].Group).WallLead,
+            HighestRevision = replicas.Max(r => r.MaxRevision),
         };
         // No group lags on the only member.
         return report with { Inconsistent = logs.Others.Count > 0 || report.HasLoss ? change.Plan.Inconsistent : [] };
@@ -103,9 +111,15 @@ internal sealed class SurvivorRecovery
         if (report.HasLoss && !acceptsLoss)
             throw new RaftKvStartException($"node {Name} lacks whole partitions or their tenants, so nothing was changed: recover another survivor, "
                 + "restore a backup, or keep a copy of the directory and add --accept-loss");
+        if (report.RevisionLead > TimeSpan.Zero && RevisionFloor is null && report.EarlierFloor == 0)
+            throw new RaftKvStartException("the revisions are ahead of the date, so nothing was changed: correct the clock if it is "
+                + "behind, add a --revision-floor above all fencing tokens that other systems have seen, or add --accept-repeated-tokens");
+        // The caller can know higher revisions than the survivor, from backups.
+        RevisionFloor = new[] { RevisionFloor ?? 0, report.EarlierFloor, report.RevisionLead > TimeSpan.Zero ? report.HighestRevision : 0 }.Max();
+        report = report.HasLoss ? report with { Lives = report.Lives!.WithLoss() } : report;
         var options = WithDirectory(directory =>
         {
-            RecoveryMark.Set(directory.Files, _directory);
+            RecoveryMark.Set(directory, RevisionFloor.Value, report.Lives!.Write());
             directory.ChangeCluster(NodeStarter.RandomNumber());
             return CreateOptions();
         });
@@ -139,13 +153,19 @@ internal sealed class SurvivorRecovery
                 $"node {Name} has no data of the meta group, which holds the list of tenants: recover another node; nothing was changed");
         var groups = directory.Groups.Current.Groups;
         var held = groups.Where(g => g.HasCopyOn(_identity.Number) && ends.ContainsKey(g.Number)).Select(g => ends[g.Number]).ToList();
-        RefuseMissingEntries(directory, held.Prepend(meta).Select(end => log.Recovery.Groups[end.Group]));
+        var saved = ReadSavedPositions(directory, held.Prepend(meta).Select(end => log.Recovery.Groups[end.Group]));
+        var mark = RecoveryMark.Read(directory);
         return new SurvivorReport(
             [.. directory.Members.Current.Members.Where(m => m.Number != _identity.Number).Select(m => m.Name)],
-            [meta, .. held],
+            [
+                .. held.Prepend(meta).Select(end =>
+                    end with { Time = ReplicaRecovery.LastTimestamp(log, log.Recovery.Groups[end.Group], saved.GetValueOrDefault(end.Group)) }),
+            ],
             [.. groups.Select(g => g.Number).Except(held.Select(h => h.Group))])
         {
             WasInterrupted = RecoveryMark.IsInterrupted(directory),
+            Lives = mark is null ? null : LivesRecord.Read(mark.Value.Lives),
+            EarlierFloor = mark?.Floor ?? 0,
         };
     });
 
@@ -157,20 +177,25 @@ internal sealed class SurvivorRecovery
     };
 
     /// <summary>
-    /// Refuses a node whose log begins behind the saved state of a group. Only the other nodes can send that state, and they refuse the node
-    /// when it has a new cluster id.
+    /// Returns the positions of the saved states of compacted logs. Refuses a node whose log begins behind such a state: only the other nodes
+    /// can send it, and they refuse the node when it has a new cluster id.
     /// </summary>
-    private void RefuseMissingEntries(DataDirectory directory, IEnumerable<WalRecoveredGroup> logs)
+    private Dictionary<uint, AppliedPosition> ReadSavedPositions(DataDirectory directory, IEnumerable<WalRecoveredGroup> logs)
     {
+        Dictionary<uint, AppliedPosition> saved = [];
         // New parities would stay in memory: 3 % of the store.
         var options = FasterStoreOptions.ForTools with { IsSynchronous = true, Keys = directory.Keys, WritesParities = false };
         foreach (var ofStore in logs.Where(g => g.StartIndex > 0).GroupBy(g => NodeConfiguration.ShardOf(g.Group, directory.Stores)))
         {
             using var store = FasterStateStore.Open(new OverlayFileSystem(_files), directory.StorePath(ofStore.Key), options);
-            if (ofStore.FirstOrDefault(g => store.Open(g.Group).Applied.Index < g.StartIndex) is { } lacking)
+            foreach (var log in ofStore)
+                saved[log.Group] = store.Open(log.Group).Applied;
+            if (ofStore.FirstOrDefault(g => saved[g.Group].Index < g.StartIndex) is { } lacking)
                 throw new RaftKvStartException($"node {Name} has lost entries of group {lacking.Group} that its store does not contain: "
                     + "recover another node, or restore a backup; nothing was changed");
         }
+
+        return saved;
     }
 
     private async Task<(CatalogueChange Catalogue, IReadOnlyList<ReplicaEnd> Replicas)> RunAloneAsync(
@@ -184,8 +209,7 @@ internal sealed class SurvivorRecovery
             CatalogueChange catalogue;
             try
             {
-                catalogue = await ChangeCatalogueAsync(node, [.. logs.Held.Select(h => h.Group)], RequestTimeout, cancellationToken)
-                    .ConfigureAwait(false);
+                catalogue = await ChangeCatalogueAsync(node, logs, cancellationToken).ConfigureAwait(false);
                 if (!IsRehearsal)
                 {
                     foreach (var shard in node.Runtime.Shards)
@@ -203,8 +227,8 @@ internal sealed class SurvivorRecovery
             return (
                 catalogue,
                 [
-                    .. node.Runtime.Shards.SelectMany(s =>
-                        s.Context.Replicas.Select(r => new ReplicaEnd(s.Number, r.Group, r.Core.Self, r.Core.LastIndex))),
+                    .. node.Runtime.Shards.SelectMany(s => s.Context.Replicas.Select(r =>
+                        new ReplicaEnd(s.Number, r.Group, r.Core.Self, r.Core.LastIndex, r.Machine.MaxRevision, r.Machine.WallLead))),
                 ]);
         }
         catch (Exception e) when (
@@ -242,11 +266,11 @@ internal sealed class SurvivorRecovery
     });
 
     /// <summary>The catalogue names this node as the only member, which holds all groups. Groups that were lost begin empty.</summary>
-    private async Task<CatalogueChange> ChangeCatalogueAsync(OpenNode node, HashSet<uint> held, TimeSpan timeout, CancellationToken cancellationToken)
+    private async Task<CatalogueChange> ChangeCatalogueAsync(OpenNode node, SurvivorReport logs, CancellationToken cancellationToken)
     {
-        var (runtime, self) = (node.Runtime, _identity.Number);
+        var (runtime, self, held) = (node.Runtime, _identity.Number, logs.Held.Select(h => h.Group).ToHashSet());
         await AwaitAppliedAsync(runtime, cancellationToken).ConfigureAwait(false);
-        var catalogue = new Catalogue(runtime, timeout);
+        var catalogue = new Catalogue(runtime, RequestTimeout);
         var record = (await catalogue.ReadAsync(CatalogueKeys.Members, MembersRecord.Read, cancellationToken).ConfigureAwait(false))?.Record
             ?? MembersRecord.Of(runtime.Members);
         record = record.Version >= runtime.Members.Version ? record : MembersRecord.Of(runtime.Members);
@@ -269,15 +293,33 @@ internal sealed class SurvivorRecovery
         ]);
 
         var update = new CatalogueUpdate().Put(CatalogueKeys.Members, alone.Write()).Put(CatalogueKeys.Groups, map.Write());
-        // The lost majority has the same id in backups, and can return to the same archive.
-        var recovered = await catalogue.ReadAsync(CatalogueKeys.RecoveredAt, Catalogue.Text, cancellationToken).ConfigureAwait(false);
-        var previous = long.Parse(recovered?.Record ?? "0", CultureInfo.InvariantCulture);
-        update.Put(CatalogueKeys.RecoveredAt, (ulong)Math.Max(previous + 1, MonotonicClock.Current.UnixMilliseconds));
+        var lives = await BeginLifeAsync(catalogue, update, logs, cancellationToken).ConfigureAwait(false);
         await catalogue.TryWriteAsync(update, cancellationToken).ConfigureAwait(false);
         await runtime.SetGroupsAsync(map).ConfigureAwait(false);
         await AwaitAppliedAsync(runtime, cancellationToken).ConfigureAwait(false);
-        var repair = new SurvivorRepair(catalogue, new SurvivorGroups(runtime, timeout, cancellationToken));
-        return new CatalogueChange(alone.ToMembership(), await repair.RunAsync(held, cancellationToken).ConfigureAwait(false));
+        var repair = new SurvivorRepair(catalogue, new SurvivorGroups(runtime, RequestTimeout, cancellationToken));
+        var ofBackups = await catalogue.ReadAsync(CatalogueKeys.BackupCluster, Catalogue.Text, cancellationToken).ConfigureAwait(false);
+        return new CatalogueChange(alone.ToMembership(), await repair.RunAsync(held, cancellationToken).ConfigureAwait(false), lives,
+            ofBackups is null ? _identity.Cluster : ulong.Parse(ofBackups.Record, CultureInfo.InvariantCulture));
+    }
+
+    /// <summary>Records the parent of the new life. The lost majority has the same id in backups, and can return to the same archive.</summary>
+    private async Task<LivesRecord> BeginLifeAsync(
+        Catalogue catalogue, CatalogueUpdate update, SurvivorReport logs, CancellationToken cancellationToken)
+    {
+        var recovered = await catalogue.ReadAsync(CatalogueKeys.RecoveredAt, Catalogue.Text, cancellationToken).ConfigureAwait(false);
+        var earlier = await catalogue.ReadAsync(LivesRecord.Key, LivesRecord.Read, cancellationToken).ConfigureAwait(false);
+        var (previous, now) = (long.Parse(recovered?.Record ?? "0", CultureInfo.InvariantCulture), MonotonicClock.Current.UnixMilliseconds);
+        // A recovery by version 0.6 has left only its date.
+        var lives = earlier?.Record
+            ?? (previous > 0 && previous <= now ? new([new(DateTimeOffset.FromUnixTimeMilliseconds(previous), ulong.MaxValue)]) : LivesRecord.Empty);
+        var (end, id) = (logs.Held[0], recovered is null ? null : $"{_identity.Cluster:x16}");
+        // Each backup has left entries in every group, so a group that ends long before the meta group has missed the later ones.
+        var until = logs.Held.Where(held => held.Time > 0).Select(held => held.Time + LogEnd.ClockTolerance).Append(end.Time).Min();
+        lives = logs.Lives ?? lives.With(new(DateTimeOffset.FromUnixTimeMilliseconds(until), end.Index, id));
+        update.Put(LivesRecord.Key, lives.Write());
+        update.Put(CatalogueKeys.RecoveredAt, (ulong)Math.Max(previous + 1, now));
+        return lives;
     }
 
     /// <summary>Waits until this node leads every group that it holds, and has applied all of its log.</summary>
@@ -319,7 +361,8 @@ internal sealed class SurvivorRecovery
             if (machines.Exists(m => m.Machine.Applied.Index != m.Replica.LastIndex))
                 return false;
 
-            var next = RevisionClock.Above(machines.Max(m => m.Machine.MaxRevision), MonotonicClock.Current.UnixMilliseconds);
+            var known = Math.Max(machines.Max(m => m.Machine.MaxRevision), RevisionFloor ?? 0);
+            var next = RevisionClock.Above(known, MonotonicClock.Current.UnixMilliseconds);
             foreach (var (replica, machine) in machines)
             {
                 using var configuration = new PooledBuffer();
@@ -340,9 +383,9 @@ internal sealed class SurvivorRecovery
         }
     }
 
-    /// <summary>The new members, and the new places of all partitions.</summary>
-    private sealed record CatalogueChange(Membership Alone, SurvivorPlan Plan);
+    /// <summary>The new members, the new places of all partitions, and the identity of the cluster in backups.</summary>
+    private sealed record CatalogueChange(Membership Alone, SurvivorPlan Plan, LivesRecord Lives, ulong BackupCluster);
 
     /// <summary>A replica, and the last entry of its log.</summary>
-    private readonly record struct ReplicaEnd(int Store, uint Group, ulong Id, ulong LastIndex);
+    private readonly record struct ReplicaEnd(int Store, uint Group, ulong Id, ulong LastIndex, ulong MaxRevision, long WallLead);
 }

@@ -45,6 +45,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
     private readonly MembershipKeeper _membership;
     private readonly LoneFounderKeeper _founder;
     private readonly AbsenceKeeper _absences;
+    private readonly RevisionKeeper _revisions;
     private readonly RefusedTenants _refusedTenants;
     private readonly LoadReports _loadReports;
     private readonly BalanceStatus _balancing;
@@ -84,6 +85,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         Runtime.Refusals.HasServed = _membership.HasServed;
         _founder = new LoneFounderKeeper(open);
         _absences = new AbsenceKeeper(Runtime);
+        _revisions = new RevisionKeeper(Runtime, node.Options, open.Directory.IsNew, _logger);
         _refusedTenants = new RefusedTenants(node.Catalogue, Runtime);
         (_loadReports, _balancing) = (new LoadReports(Runtime, node.Options), new BalanceStatus(node.Catalogue));
         _declarations = new DeclarationsKeeper(RecordSchemas.Of(node.DefaultClient.Context).Undeclared, open, node.Catalogue);
@@ -234,6 +236,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             Memory = MemoryDescription.Of(runtime.Memory),
             Backups = _node.Backups.Registry.Describe(),
             Balancing = _balancing.Description,
+            RevisionLeadSeconds = (long)_revisions.Lead.TotalSeconds,
             UndeclaredIndexes = _declarations.Undeclared,
             Scrub = _scrubber is { BytesPerSecond: > 0 } scrubber
                 ? new ScrubDescription
@@ -349,6 +352,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             _balancing,
             new UpgradeKeeper(_node.Members.Upgrade, Open, _logger),
             new UpgradeWaitKeeper(Runtime, _logger),
+            _revisions,
             new FailoverKeeper(Failovers, Runtime),
             new CommandsKeeper(options.Commands, _node.Commands, Open, _node.Catalogue),
             _declarations,

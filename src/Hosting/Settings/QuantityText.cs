@@ -29,12 +29,13 @@ internal static class QuantityText
     public static string OfTime(TimeSpan time) => time.Ticks % TimeSpan.TicksPerMillisecond == 0
         ? Write(time.Ticks, TimeUnits) : string.Create(CultureInfo.InvariantCulture, $"{time.TotalMilliseconds} ms");
 
-    /// <summary>Describes an estimated time, rounded up: 40 s, 12 min, 2 h 5 min.</summary>
+    /// <summary>Describes an estimated time, rounded up: 40 s, 12 min, 2 h 5 min, 9 days.</summary>
     public static string RoundTime(TimeSpan time) => (long)Math.Ceiling(time.TotalMinutes) switch
     {
         <= 2 => $"{(long)Math.Ceiling(time.TotalSeconds)} s",
         <= 120 and var minutes => $"{minutes} min",
-        var minutes => $"{minutes / 60} h {minutes % 60} min",
+        <= 72 * 60 and var minutes => $"{minutes / 60} h {minutes % 60} min",
+        _ => $"{(long)Math.Ceiling(time.TotalDays)} days",
     };
 
     private static string Write(long number, (string Name, long Size)[] units)

@@ -171,7 +171,7 @@ internal static class LayerRules
             $"{Hosting}/Transactions", $"{Hosting}/Cluster/Recovery"]),
         ("src/Hosting/Cluster/Balancing", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Node", $"{Hosting}/Tenants", $"{Hosting}/Cluster"]),
         ("src/Hosting/Backup/Places", [.. Client]),
-        ("src/Hosting/Backup/Files", [.. Client, $"{Hosting}/Backup/Places"]),
+        ("src/Hosting/Backup/Files", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Backup/Places"]),
         ("src/Hosting/Backup/Cuts", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Node", $"{Hosting}/Tenants", .. BackupFiles]),
         ("src/Hosting/Backup/Archive", [.. Client, $"{Hosting}/Catalogue", $"{Hosting}/Node", $"{Hosting}/Cluster",
             .. BackupFiles, $"{Hosting}/Backup/Cuts"]),

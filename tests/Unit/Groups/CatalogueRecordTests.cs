@@ -67,6 +67,7 @@ public sealed class CatalogueRecordTests
         [typeof(BalanceRecord)] = (
             new BalanceRecord([new(default, "shop", "moves")], new("waits")).Write(),
             json => BalanceRecord.Read(json) is var record ? (record with { Actions = [record.Actions[0] with { Partition = 1 }] }).Write() : []),
+        [typeof(LivesRecord)] = (LivesRecord.Empty.With(new(default, 7)).Write(), json => LivesRecord.Read(json).WithLoss().Write()),
         [typeof(MembersRecord)] = (
             new MembersRecord(2, [new(1, "n1", "a:1")], [new(2, "n2", "a:2")]).Write(),
             json => MembersRecord.Read(json) is var record

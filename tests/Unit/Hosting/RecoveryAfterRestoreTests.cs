@@ -30,8 +30,8 @@ public sealed class RecoveryAfterRestoreTests
         await survivor.FirstReady.WithPatience();
         var after = await survivor.Parts.Backups.OpenAsync(default);
         Assert.Equal(before.Cluster, after.Cluster);
-        Assert.Null(before.RecoveredAt);
-        Assert.NotNull(after.RecoveredAt);
+        Assert.Equal((null, survivor.Describe().Id), (before.Life.Id, after.Life.Id));
+        Assert.Null(Assert.Single(after.Life.Earlier!).Id);
 
         var log = new LineLogger();
         await new BackupIdentityKeeper(survivor.Parts.Catalogue, survivor.Parts.Backups.Registry, survivor.Running.Open, log)

@@ -160,7 +160,9 @@ public sealed class SurvivorRecoveryTests
     [Theory]
     [InlineData("", 1, true)]
     [InlineData("", 3, false)]
+    [InlineData("01", 1, false)]
     [InlineData("02", 1, false)]
+    [InlineData("03", 1, false)]
     public async Task The_mark_of_another_version_keeps_its_meaning(string mark, int members, bool starts)
     {
         await using var cluster = new TestCluster(members);
@@ -186,15 +188,22 @@ public sealed class SurvivorRecoveryTests
         await (await cluster.StartAsync(0)).DefaultTenant.PutAsync("k", "v");
         await cluster.StopAsync(0);
         var (directory, files) = (cluster.DirectoryOf(0), new PhysicalFileSystem());
+        await SurvivorRecovery.Open(directory).RunAsync(acceptsLoss: false);
         var before = DataDirectory.Identify(files, directory)!.Cluster;
+        var lives = (await SurvivorRecovery.Open(directory).InspectAsync(default)).Lives!.Lives;
+        Assert.Equal([null, $"{before:x16}"], lives.Select(life => life.Id));
         var disk = new InterposedFileSystem(files) { BeforeWrite = Fail, BeforeDelete = Fail };
-        await Assert.ThrowsAsync<RaftKvStartException>(() => SurvivorRecovery.Open(directory, disk: disk).RunAsync(acceptsLoss: false));
+        var interrupted = SurvivorRecovery.Open(directory, disk: disk);
+        interrupted.RevisionFloor = RevisionClock.Highest;
+        await Assert.ThrowsAsync<RaftKvStartException>(() => interrupted.RunAsync(acceptsLoss: false));
         var halfRecovered = await Assert.ThrowsAsync<RaftKvStartException>(() => cluster.StartAsync(0));
         Assert.Contains("was interrupted: repeat 'raftkv recover'", halfRecovered.Message, StringComparison.Ordinal);
 
         await SurvivorRecovery.Open(directory).RunAsync(acceptsLoss: false);
         Assert.NotEqual(before, DataDirectory.Identify(files, directory)!.Cluster);
         Assert.Equal("v", (await (await cluster.StartAsync(0)).DefaultTenant.GetAsync("k"))?.Text);
+        Assert.Equal(lives, (await cluster[0].Parts.Backups.OpenAsync(default)).Life.Earlier);
+        Assert.True((await cluster[0].DefaultTenant.PutAsync("k", "v")).Revision > RevisionClock.Highest);
 
         void Fail(string path)
         {

@@ -174,6 +174,8 @@ internal sealed record ClusterSummary(string Headline, string Nodes, IReadOnlyLi
             yield return new("Start a third node. With two, one failure can stop the cluster.");
         foreach (var node in cluster.Nodes.Where(n => n is { Alive: true, ClockAheadMs: <= -WrongClockMs or >= WrongClockMs }))
             yield return new(Text($"Set the clock of node {node.Name}. It is wrong by {Math.Abs(node.ClockAheadMs!.Value) / 1000} s."));
+        if (cluster.RevisionWarning is { } lead)
+            yield return new($"The revisions are {lead}.");
         // An archive has problems of its own.
         if (cluster.Backups is { ArchiveAgeSeconds: null, AgeSeconds: null or > OldBackupSeconds } backups)
             yield return new($"Set up an archive. The cluster has no backup{(backups.AgeSeconds is null ? "" : " of the last two days")}. "

@@ -127,7 +127,7 @@ internal static class ReplicaRecovery
         return found;
     }
 
-    private static long LastTimestamp(WriteAheadLog log, WalRecoveredGroup group, AppliedPosition applied)
+    public static long LastTimestamp(WriteAheadLog log, WalRecoveredGroup group, AppliedPosition applied)
     {
         if (group.LastIndex <= applied.Index)
             return applied.Time;

@@ -64,6 +64,9 @@ public sealed class GroupView(uint group, StateMachine? machine)
     /// <summary>Feature level of the group, as far as this node has applied its log.</summary>
     public int FeatureLevel => HasReplica ? Machine.Level : Engine.State.FeatureLevel.First;
 
+    /// <summary>Highest revision of this node's replica; 0 without one.</summary>
+    public ulong MaxRevision => HasReplica ? Machine.MaxRevision : 0;
+
     public uint Group { get; } = group;
 
     /// <summary>

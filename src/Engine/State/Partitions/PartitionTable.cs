@@ -60,8 +60,8 @@ internal sealed class PartitionTable
     /// <summary>Returns the partition with at least <see cref="LeastOffset"/>.</summary>
     public Partition Raise(Partition partition) => partition.Offset < LeastOffset ? partition with { Offset = LeastOffset.Value } : partition;
 
-    /// <summary>Greatest revision offset of all partitions, including dropped ones. For the applying thread only.</summary>
-    public ulong MaxOffset => Math.Max(_droppedOffset, All.Values.Max(p => p.Offset));
+    /// <summary>Greatest revision offset of all partitions, including dropped ones.</summary>
+    public ulong MaxOffset { get; private set; }
 
     /// <summary>True if any partition is being exported. For the applying thread only.</summary>
     public bool AnyExporting => _exporting > 0;
@@ -89,12 +89,14 @@ internal sealed class PartitionTable
         _exporting = loaded.Values.Count(IsExported);
         _paused = loaded.Values.Count(p => p.IsPaused);
         _droppedOffset = ReadDroppedOffset(state);
+        MaxOffset = loaded.Values.Select(p => p.Offset).Append(_own.Offset).Append(_droppedOffset).Max();
     }
 
     /// <summary>Follows a change of the record of <see cref="LeastOffset"/>, without reading from disk.</summary>
     public void SetLeastOffset(ulong offset)
     {
         LeastOffset = offset;
+        MaxOffset = Math.Max(MaxOffset, offset);
         _own = Raise(_own);
         foreach (var (number, partition) in _partitions)
             _partitions[number] = Raise(partition);
@@ -106,6 +108,7 @@ internal sealed class PartitionTable
         {
             _own = Raise(Read(state, 0) ?? Partition.Own);
             _droppedOffset = ReadDroppedOffset(state);
+            MaxOffset = Math.Max(MaxOffset, Math.Max(_own.Offset, _droppedOffset));
             return;
         }
 
@@ -121,6 +124,7 @@ internal sealed class PartitionTable
         }
 
         Count(FindAny(number), 1);
+        MaxOffset = Math.Max(MaxOffset, FindAny(number)?.Offset ?? _droppedOffset);
     }
 
     /// <summary>

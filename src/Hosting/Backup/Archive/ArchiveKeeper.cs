@@ -265,7 +265,7 @@ internal sealed partial class ArchiveKeeper(
         (_others ??= new(directory, options, backup, logger)).Compare(directory);
         HashSet<string?> writers = [node, .. _election?.FindPredecessors() ?? []];
         var ofCluster = directory.Moments.Where(m => m.Header.Cluster == backup.Cluster).ToList();
-        var own = ClusterLives.FindOwn(ofCluster, backup, options.Keep).FindAll(m => writers.Contains(m.Header.Archive));
+        var own = _others.FindOwn(ofCluster).FindAll(m => writers.Contains(m.Header.Archive));
         // Only the wall clock tells how long the node was off. If it was set back, the age counts from the start of the node.
         if (!_isAgeKnown && own.FindLast(m => m.Problem is null) is { } newest)
             SetAge(State.Newest, backup.Clock.GetUtcNow() - newest.Header.Time);

@@ -3,10 +3,13 @@ using RaftKv.Engine;
 
 namespace RaftKv.Hosting.Backup;
 
-/// <summary>Notices another cluster that writes its archive to the same place. Only <see cref="Problem"/> is thread-safe.</summary>
+/// <summary>
+/// Notices another cluster, or another life of this one, that writes its archive to the same place. Only <see cref="Problem"/> is thread-safe.
+/// </summary>
 /// <remarks>
 /// Invariant: only a file that appears after the first listing counts. So a lost cluster is not reported, whatever its clock said
 /// (<c>OtherClustersTests</c>).
+/// Invariant: a life removes only its own backups, and those of ancestors that no longer write (<c>OtherClustersTests</c>).
 /// </remarks>
 internal sealed partial class OtherClusters(BackupDirectory first, ArchiveOptions options, ClusterBackup backup, ILogger logger)
 {
@@ -18,7 +21,11 @@ internal sealed partial class OtherClusters(BackupDirectory first, ArchiveOption
     /// <summary>Time limit of a check, which must not delay the next backup.</summary>
     private static readonly TimeSpan CheckTime = TimeSpan.FromSeconds(4);
 
+    /// <summary>Time for which the backups of former members stay longer than the others.</summary>
+    private static readonly TimeSpan Grace = TimeSpan.FromDays(1);
+
     private readonly IBackupPlace _place = first.Place;
+    private readonly long _watchedSince = backup.Clock.GetTimestamp();
     private HashSet<string> _seen = NamesOf(first);
     private int _rounds;
     private volatile Sighting? _last;
@@ -26,6 +33,20 @@ internal sealed partial class OtherClusters(BackupDirectory first, ArchiveOption
     /// <summary>Describes the other cluster; null if none has written lately.</summary>
     public string? Problem =>
         _last is { } last && backup.Clock.GetElapsedTime(last.At) < BackupStatus.UnusualAgeOf(options.Interval) ? last.Text : null;
+
+    /// <summary>True if this node has watched the place for some intervals, and has seen no other writer. That needs no wall clock.</summary>
+    private bool IsQuiet => backup.Clock.GetElapsedTime(_last?.At ?? _watchedSince) >= BackupStatus.UnusualAgeOf(options.Interval);
+
+    /// <summary>Returns the moments that this life may remove: those of its ancestors, and then its own.</summary>
+    /// <param name="moments">The moments with the cluster's id, oldest first.</param>
+    public List<BackupMoment> FindOwn(List<BackupMoment> moments)
+    {
+        var life = backup.Life;
+        var ended = moments.Where(m => life.DescendsFrom(m.Life.Id)).GroupBy(m => m.Life.Id).SelectMany(other =>
+            other.All(life.Continues) ? other
+            : other.GroupBy(m => m.First.Path).Where(chain => IsQuiet && (chain.All(life.Continues) || IsOld(chain))).SelectMany(chain => chain));
+        return [.. ended, .. moments.Where(m => m.Life.Id == life.Id)];
+    }
 
     /// <summary>Records a file of this node, so that no check reads it.</summary>
     public void AddOwn(string name) => _seen.Add(name);
@@ -49,6 +70,8 @@ internal sealed partial class OtherClusters(BackupDirectory first, ArchiveOption
     }
 
     private static HashSet<string> NamesOf(BackupDirectory directory) => [.. directory.Backups.Select(b => b.Name)];
+
+    private bool IsOld(IEnumerable<BackupMoment> chain) => chain.All(m => backup.Clock.GetUtcNow() - m.Header.Time - Grace >= options.Keep);
 
     private async Task ReadNewHeadersAsync(CancellationToken cancellationToken)
     {
@@ -75,12 +98,12 @@ internal sealed partial class OtherClusters(BackupDirectory first, ArchiveOption
 
     private void Examine(BackupHeader header)
     {
-        if ((header.Cluster == backup.Cluster && header.RecoveredAt == backup.RecoveredAt) || header.Archive is null)
+        var life = ClusterLife.Of(header);
+        if ((header.Cluster == backup.Cluster && life.Id == backup.Life.Id) || header.Archive is null)
             return;
         var advice = header.Cluster != backup.Cluster ? $"this cluster is {backup.Cluster}. Give each cluster its own archive"
-            : $"it was {BackupSource.DescribeRecovery(header.RecoveredAt)}, and this cluster, with the same id, was "
-                + $"{BackupSource.DescribeRecovery(backup.RecoveredAt)}. Stop the nodes that the recovery has replaced, "
-                + "or give a copy its own archive";
+            : $"it was {life.Origin}, and this cluster, with the same id, was {backup.Life.Origin}. "
+                + "Stop the nodes that the recovery has replaced, or give a copy its own archive";
         var text = $"another cluster writes to the archive in {options.Directory}: {PrintableText.Of(header.Cluster)} "
             + $"({string.Join("; ", BackupSource.Describe(header))}); {advice}";
         if (Problem is null)

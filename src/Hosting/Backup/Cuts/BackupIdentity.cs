@@ -30,8 +30,13 @@ internal static class BackupIdentity
         }
     }
 
-    /// <summary>Reads <see cref="BackupHeader.RecoveredAt"/>. It does not change while a node runs.</summary>
-    public static async Task<DateTimeOffset?> ReadRecoveryTimeAsync(this Catalogue catalogue, CancellationToken cancellationToken) =>
-        await catalogue.ReadAsync(CatalogueKeys.RecoveredAt, Catalogue.Text, cancellationToken).ConfigureAwait(false) is { } stored
-            ? DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(stored.Record, CultureInfo.InvariantCulture)) : null;
+    /// <summary>Reads the present life of the cluster. It does not change while a node runs.</summary>
+    public static async Task<ClusterLife> ReadLifeAsync(this Catalogue catalogue, OpenNode node, CancellationToken cancellationToken)
+    {
+        if (await catalogue.ReadAsync(CatalogueKeys.RecoveredAt, Catalogue.Text, cancellationToken).ConfigureAwait(false) is not { } date)
+            return ClusterLife.First;
+        var earlier = await catalogue.ReadAsync(LivesRecord.Key, LivesRecord.Read, cancellationToken).ConfigureAwait(false);
+        var recoveredAt = DateTimeOffset.FromUnixTimeMilliseconds(long.Parse(date.Record, CultureInfo.InvariantCulture));
+        return new(recoveredAt, $"{node.Own.Current.Cluster:x16}", earlier?.Record.Lives);
+    }
 }

@@ -17,8 +17,7 @@ internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, MasterKey?
 
     public string Cluster { get; } = cluster.ToString("x16", CultureInfo.InvariantCulture);
 
-    /// <inheritdoc cref="BackupHeader.RecoveredAt"/>
-    public DateTimeOffset? RecoveredAt { get; init; }
+    public ClusterLife Life { get; init; } = ClusterLife.First;
 
     public MasterKey? Master => master;
 
@@ -68,7 +67,8 @@ internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, MasterKey?
     /// <summary>Returns the header of a new backup.</summary>
     public BackupHeader Describe(IClusterCut cut) => new()
     {
-        Id = Ambient.NewGuid(), Cluster = Cluster, RecoveredAt = RecoveredAt, Source = _source, Time = cut.Time, ClusterTime = cut.ClusterTime,
+        Id = Ambient.NewGuid(), Cluster = Cluster, RecoveredAt = Life.RecoveredAt, EarlierLives = Life.Earlier, Source = _source,
+        Time = cut.Time, ClusterTime = cut.ClusterTime, CutIndex = cut.Id,
         Needs = Math.Max(BackupFormat.FirstLevel, cut.Level), PauseMs = cut.Pause.TotalMilliseconds,
     };
 

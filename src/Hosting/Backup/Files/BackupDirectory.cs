@@ -127,6 +127,14 @@ internal sealed class BackupDirectory
     public Task<BackupChain> OpenAsync(BackupMoment moment, MasterKey? master, CancellationToken cancellationToken) =>
         BackupChain.OpenAsync(Place, moment.Chain, master, cancellationToken);
 
+    /// <summary>Returns the tenants of a moment. Reads no records, and throws like <see cref="FindByTenantsAsync"/>.</summary>
+    public async Task<IReadOnlyList<BackupTenant>> ReadTenantsAsync(BackupMoment moment, MasterKey? master, CancellationToken cancellationToken)
+    {
+        using var stream = Place.OpenRead(moment.Backup.File);
+        using var reader = await BackupReader.OpenAsync(stream, moment.Backup.Name, master, cancellationToken).ConfigureAwait(false);
+        return reader.Tenants;
+    }
+
     /// <summary>Returns the first moment whose tenants meet a condition; null if there is none. Reads no records.</summary>
     /// <exception cref="InvalidDataException">A backup is damaged.</exception>
     /// <exception cref="IOException">A file cannot be read, or its key is missing or wrong.</exception>
@@ -307,6 +315,8 @@ internal sealed record StoredBackup(string Path, long Length, BackupHeader? Head
 internal sealed record BackupMoment(StoredBackup Backup, BackupMoment? Before, string? Damage, DateTimeOffset ClusterTime)
 {
     public BackupHeader Header => Backup.Header!;
+
+    public ClusterLife Life { get; } = ClusterLife.Of(Backup.Header!);
 
     /// <summary>Why the moment cannot be restored, in one sentence; null if no problem is known.</summary>
     public string? Problem => Damage ?? Backup.Difference;

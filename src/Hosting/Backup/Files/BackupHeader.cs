@@ -28,11 +28,11 @@ internal sealed record BackupHeader : CatalogueObject
     /// <summary>Tells an operator which cluster that is; null in backups of earlier programs.</summary>
     public BackupSource? Source { get; init; }
 
-    /// <summary>
-    /// Time of the cluster's last recovery from a survivor; null without one, and in backups of earlier programs. It tells the recovered cluster
-    /// from its former members, which have the same id.
-    /// </summary>
+    /// <summary>Date of the cluster's last recovery from a survivor; null without one, and up to version 0.5.</summary>
     public DateTimeOffset? RecoveredAt { get; init; }
+
+    /// <summary>The lives that this one continues, with its parent last; null without a recovery, and up to version 0.6.</summary>
+    public IReadOnlyList<EndedLife>? EarlierLives { get; init; }
 
     /// <summary>The moment of the data, by the clock of the node that made the backup.</summary>
     public required DateTimeOffset Time { get; init; }
@@ -42,6 +42,9 @@ internal sealed record BackupHeader : CatalogueObject
     /// of earlier programs.
     /// </summary>
     public DateTimeOffset? ClusterTime { get; init; }
+
+    /// <summary>Log index of the cut in the meta group; 0 up to version 0.6.</summary>
+    public ulong CutIndex { get; init; }
 
     /// <summary>Feature level that a program needs to understand the records.</summary>
     public required int Needs { get; init; }
@@ -165,8 +168,14 @@ internal sealed record BackupPartition : CatalogueObject
     /// <summary>The same for the elements of large collections, including those to which no key refers.</summary>
     public long Elements { get; init; }
 
-    /// <summary>Approximate bytes of these keys and elements with their values, for the progress of a restore; 0 below feature level 6.</summary>
+    /// <summary>Approximate bytes of these keys and elements with their values; 0 below feature level 6.</summary>
     public long Bytes { get; init; }
+
+    /// <summary>Approximate memory of the index of the keys; 0 below feature level 7.</summary>
+    public long KeyIndexBytes { get; init; }
+
+    /// <summary>The same for the elements.</summary>
+    public long ElementIndexBytes { get; init; }
 
     /// <summary>Sum of the <see cref="KeysDigest"/> of both, in hexadecimal digits; null in backups of earlier programs.</summary>
     public string? Digest { get; init; }

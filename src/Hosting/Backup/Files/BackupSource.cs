@@ -1,6 +1,5 @@
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
-using RaftKv.Hosting.Settings;
 
 namespace RaftKv.Hosting.Backup;
 
@@ -18,9 +17,6 @@ internal sealed record BackupSource : CatalogueObject
 
     /// <summary>Other clusters from whose backups this one has restored all tenants; null if there are none.</summary>
     public IReadOnlyList<string>? Ancestors { get; init; }
-
-    /// <summary>Returns a phrase for a <see cref="BackupHeader.RecoveredAt"/>.</summary>
-    public static string DescribeRecovery(DateTimeOffset? at) => at is { } time ? $"recovered at {TimeText.Of(time)}" : "not recovered";
 
     /// <summary>Returns a printable phrase for each fact that a header has.</summary>
     public static IEnumerable<string> Describe(BackupHeader header)

@@ -8,7 +8,7 @@ namespace RaftKv.Hosting.Backup;
 /// Chooses the moment of a directory that a restore takes, for the command line and for .NET.
 /// Invariant: if an unreadable or missing file may have the wanted moment, an earlier moment is taken only by its exact time
 /// (<c>BackupChoiceTests</c>).
-/// Invariant: once former members have written after a recovery, a moment is taken only by its exact time (<c>RestorePointChoiceTests</c>).
+/// Invariant: at a fork in the lives of a cluster, the caller chooses the branch (<c>RestorePointChoiceTests</c>).
 /// </summary>
 /// <param name="directory">The backups.</param>
 /// <param name="wanted">Time, cluster and tenants.</param>
@@ -29,18 +29,14 @@ internal sealed class BackupChoice(BackupDirectory directory, RestoreOptions wan
     public async Task<ChosenBackup> OpenAsync(MasterKey? master, CancellationToken cancellationToken)
     {
         var all = FindMomentsOfCluster();
-        // The user compares with the times that are shown, also if a clock was wrong.
-        // Without a time, the last recovery counts first: the cluster's time of a survivor or a copy can be behind that of earlier backups.
-        all = [.. all.OrderBy(m => wanted.At is null ? m.Header.RecoveredAt : m.Header.Time)];
         // A backup of some tenants does not take the place of one of all tenants.
         if (wanted.Tenants.Count == 0 && all.Exists(m => !m.Header.IsPartial))
             all.RemoveAll(m => m.Header.IsPartial);
-        ThrowIfForked(all);
+        all = await FindHistoryAsync(all, master, cancellationToken).ConfigureAwait(false);
         for (var earlier = FindMomentsUpToTime(all); ;)
         {
             var moment = earlier[^1];
             earlier.RemoveAt(earlier.Count - 1);
-            ThrowIfOfOtherRecovery(moment, earlier);
             if (moment.Problem is { } problem)
             {
                 throw new BackupChoiceException($"the backup from {TimeText.Of(moment.Header.Time)} cannot be restored: {problem}"
@@ -115,33 +111,61 @@ internal sealed class BackupChoice(BackupDirectory directory, RestoreOptions wan
     }
 
     /// <summary>
-    /// Refuses to choose between a recovered cluster and former members that went on. Either can be the right one: an old majority has returned,
-    /// or a copy was recovered for tests.
+    /// The id of a recovered cluster chooses its history, and the lives that may have continued it. The id can be an outdated setting, so a
+    /// branch with a later date stays too. That date only causes a question.
     /// </summary>
-    private void ThrowIfForked(List<BackupMoment> all)
+    private static List<BackupMoment> WithoutOtherBranches(List<BackupMoment> all, List<ClusterLife> lives, ClusterLife named)
     {
-        var recoveries = all.Select(m => m.Header.RecoveredAt).OfType<DateTimeOffset>().Distinct().ToList();
-        var fitting = all.FindAll(m => m.Header.Time <= _until);
-        if (fitting.Exists(m => m.Header.Time == wanted.At) || !fitting.Exists(m => HasMissedRecovery(m.Header)))
-            return;
-        var choices = fitting.GroupBy(m => m.Header.RecoveredAt).Select(life => life.Last()).Select(m =>
-            $"{OptionFor(m)} ({string.Join("; ", BackupSource.Describe(m.Header).Prepend(BackupSource.DescribeRecovery(m.Header.RecoveredAt)))})");
-        throw new BackupChoiceException($"{directory.Path} has backups of a recovered cluster, and of former members that went on without it; "
-            + $"choose one by its exact time: {string.Join(", ", choices)}");
-
-        bool HasMissedRecovery(BackupHeader header) =>
-            recoveries.Exists(time => (header.RecoveredAt ?? DateTimeOffset.MinValue) < time && time < header.Time);
+        var later = lives.Where(life => life.MayDescendFrom(named)).Select(life => life.Id).ToHashSet();
+        var last = all.Where(m => m.Life.Id == named.Id || later.Contains(m.Life.Id)).Max(m => m.Header.Time);
+        return last > Ambient.Time.GetUtcNow() + MaxClockError ? all
+            : all.FindAll(m => named.Has(m) || later.Contains(m.Life.Id) || m.Header.Time > last);
     }
 
-    /// <summary>The caller can name a recovered cluster. A later recovery has either continued it, or gone back to an older copy.</summary>
-    private void ThrowIfOfOtherRecovery(BackupMoment moment, List<BackupMoment> earlier)
+    /// <summary>
+    /// Returns the moments of one branch, in their order. At a fork each branch can be the right one: an old majority has returned, a recovery
+    /// was abandoned, or a copy was recovered for tests.
+    /// </summary>
+    private async Task<List<BackupMoment>> FindHistoryAsync(List<BackupMoment> all, MasterKey? master, CancellationToken cancellationToken)
     {
-        if (wanted.At != moment.Header.Time && !IsNamed(moment.Header.Cluster)
-            && earlier.FindLast(m => IsNamed(m.Header.Source?.Id)) is { } named && named.Header.RecoveredAt != moment.Header.RecoveredAt)
-            throw new BackupChoiceException(
-                $"choose between the last backup of that cluster, {OptionFor(named)}, and that of a later recovery, {OptionFor(moment)}");
+        var lives = ClusterLife.FindAll(all);
+        if (all.FindLast(m => m.Header.Time == wanted.At) is { } exact)
+            return [.. all.Where(lives.Single(life => life.Id == exact.Life.Id).Has).OrderBy(m => m.Header.Time)];
+        var named = lives.Find(life => life.Id?.Equals(wanted.FromCluster, StringComparison.OrdinalIgnoreCase) == true);
+        all = named is null ? all : WithoutOtherBranches(all, lives, named);
+        var branches = ClusterLife.FindBranches(all.FindAll(m => m.Header.Time <= _until));
+        // The caller who names a life accepts the losses of its recovery.
+        branches.RemoveAll(branch => branch[0].Life.Id != named?.Id && named is not null && branch.TrueForAll(named.Has));
+        if (branches.Count > 1)
+        {
+            List<string> choices = [];
+            foreach (var branch in branches)
+                choices.Add(await DescribeAsync(branch, master, cancellationToken).ConfigureAwait(false));
+            throw new BackupChoiceException($"{directory.Path} has several branches of the cluster's history; "
+                + $"choose one by its exact time: {string.Join(", ", choices)}");
+        }
 
-        bool IsNamed(string? id) => wanted.FromCluster?.Equals(id, StringComparison.OrdinalIgnoreCase) == true;
+        var newest = branches.FirstOrDefault()?[0].Life.Id;
+        // The user compares with the times that are shown, also if a clock was wrong.
+        return wanted.At is null ? [.. all.OrderBy(m => m.Life.Id == newest)] : [.. all.OrderBy(m => m.Header.Time)];
+    }
+
+    /// <summary>Describes the moments that only one life has.</summary>
+    private async Task<string> DescribeAsync(List<BackupMoment> branch, MasterKey? master, CancellationToken cancellationToken)
+    {
+        var last = branch[^1];
+        List<string> facts = [last.Life.Origin, $"restore points of its own: {branch.Count}, since {TimeText.Of(branch[0].Header.Time)}"];
+        try
+        {
+            var tenants = await directory.ReadTenantsAsync(last, master, cancellationToken).ConfigureAwait(false);
+            facts.Add($"tenants: {ChosenBackup.NamesOf(tenants).Count}; keys: {tenants.SelectMany(t => t.Partitions).Sum(p => p.Keys)}");
+        }
+        catch (Exception e) when (StoredBackup.IsProblemOfFile(e))
+        {
+            facts.Add(e.Message.TrimEnd('.'));
+        }
+
+        return $"{OptionFor(last)} ({string.Join("; ", facts.Concat(BackupSource.Describe(last.Header)))})";
     }
 
     /// <summary>Returns at least one moment.</summary>

@@ -13,8 +13,6 @@ internal sealed class RestoreRevisions(TenantParts tenants, BegunRestore restore
     /// <summary>The room in a cluster whose revisions are so far ahead of its clocks that waiting would not help.</summary>
     private const ulong RoomWithoutClock = 1UL << 34;
 
-    private static readonly TimeSpan LongestWait = TimeSpan.FromSeconds(10);
-
     private ulong _ofReplacedKeys;
 
     /// <summary>Sentences for the report of the restore.</summary>
@@ -34,10 +32,10 @@ internal sealed class RestoreRevisions(TenantParts tenants, BegunRestore restore
             return 0;
         var known = await FindLastReplacedAsync(cancellationToken).ConfigureAwait(false);
         var revision = Math.Max(Above(known), known + Room);
-        var ahead = LeadOf(revision);
-        if (ahead > LongestWait)
-            revision += RoomWithoutClock;
-        else if (ahead > TimeSpan.Zero)
+        var date = Date;
+        if (RevisionClock.FindLead(revision, date) > TimeSpan.Zero)
+            revision = RevisionClock.Add(revision, RoomWithoutClock);
+        else if (TimeSpan.FromMicroseconds((long)revision - (long)RevisionClock.At(date)) is var ahead && ahead > TimeSpan.Zero)
             await tenants.Catalogue.Clock.DelayAsync(ahead, cancellationToken).ConfigureAwait(false);
         return _ofReplacedKeys = revision;
     }
@@ -47,10 +45,10 @@ internal sealed class RestoreRevisions(TenantParts tenants, BegunRestore restore
     {
         var known = await tenants.Partitions.FindLastRevisionAsync(cancellationToken).ConfigureAwait(false);
         var saved = backup.Header.FindHighestRevision(backup.Tenants);
-        if (LeadOf(saved) > LongestWait)
+        if (RevisionClock.FindLead(saved, Date) > TimeSpan.Zero)
         {
             // The date is no bound for such a cluster, but it cannot have counted faster than the time has passed.
-            saved += RevisionClock.MicrosecondsOf(Date - backup.Header.Time.ToUnixTimeMilliseconds());
+            saved = RevisionClock.Add(saved, RevisionClock.MicrosecondsOf(Date - backup.Header.Time.ToUnixTimeMilliseconds()));
             Notices =
             [
                 "The revisions of the backup are ahead of the date, because a clock is or was wrong, or a revision floor has raised them. "
@@ -75,8 +73,6 @@ internal sealed class RestoreRevisions(TenantParts tenants, BegunRestore restore
         HasClockLevel || restore is { Ancestor: not null, Note.Replaced: null }
             ? ulong.MaxValue
             : Math.Max(known, RevisionClock.MicrosecondsOf(Date)) + RevisionClock.EarlierJump);
-
-    private TimeSpan LeadOf(ulong revision) => TimeSpan.FromMicroseconds((long)revision - (long)RevisionClock.At(Date));
 
     private Task<ulong> FindLastReplacedAsync(CancellationToken cancellationToken) => tenants.Partitions.FindLastRevisionAsync(
         restore.Tenants.SelectMany(tenant => tenant.Replaced?.Partitions ?? []).Select(partition => partition.Route), cancellationToken);

@@ -1,3 +1,6 @@
+using RaftKv.Consensus.Groups.Clock;
+using RaftKv.Engine.State.Partitions;
+
 namespace RaftKv.Hosting.Cluster;
 
 /// <summary>What a node keeps and loses if it becomes the only member of a new cluster.</summary>
@@ -19,6 +22,23 @@ internal sealed record SurvivorReport(IReadOnlyList<string> Others, IReadOnlyLis
     /// <summary>True if an earlier recovery was interrupted. This report can lack losses that the earlier one has named.</summary>
     public bool WasInterrupted { get; init; }
 
+    /// <summary>The lives that the recovered cluster continues. Null only until the rehearsal has found them.</summary>
+    public LivesRecord? Lives { get; init; }
+
+    /// <summary>The floor of revisions that an interrupted recovery was given; 0 for none.</summary>
+    public ulong EarlierFloor { get; init; }
+
+    /// <summary>The id in the cluster's backups.</summary>
+    public string BackupCluster { get; init; } = "";
+
+    /// <summary>Milliseconds by which the date is ahead of the log time.</summary>
+    public long WallLead { get; init; }
+
+    public ulong HighestRevision { get; init; }
+
+    /// <summary>Time by which <see cref="HighestRevision"/> is ahead of the date. The lost nodes can then have given any higher one.</summary>
+    public TimeSpan RevisionLead => RevisionClock.FindLead(HighestRevision, MonotonicClock.Current.UnixMilliseconds);
+
     /// <summary>True if tenants lose whole partitions, and not only their latest writes.</summary>
     public bool HasLoss => Missing.Count > 0 || Unclaimed.Count > 0;
 }
@@ -31,6 +51,10 @@ internal sealed record UnclaimedPartition(string NewTenant, uint Group, long Key
 
 /// <summary>
 /// Last entry of a group's log. The more complete of two replicas has the greater term, or the greater index in the same
-/// term.
+/// term. <paramref name="Time"/> is its log time.
 /// </summary>
-internal readonly record struct LogEnd(uint Group, ulong Term, ulong Index);
+internal readonly record struct LogEnd(uint Group, ulong Term, ulong Index, long Time = 0)
+{
+    /// <summary>Milliseconds by which the log times of two groups can differ at one moment, unless a clock has jumped.</summary>
+    public const long ClockTolerance = 60_000;
+}

@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Engine.Io;
 
@@ -5,20 +6,34 @@ namespace RaftKv.Hosting.Node;
 
 /// <summary>
 /// The file <c>recovering</c>, which a data directory has during <c>raftkv recover</c>. After half a recovery, the node could repeat revisions and
-/// fencing tokens of its lost cluster. Its only byte is the version of its format.
-/// Up to release 0.5 it was empty, and stayed until the node's next start.
+/// fencing tokens of its lost cluster. Its first byte is the version of its format. A floor of revisions (8) and the record of the
+/// cluster's lives follow. In release 0.6 it had only the first byte. Up to release 0.5 it was empty, and stayed until the node's next start.
 /// </summary>
 internal static class RecoveryMark
 {
     private const string Name = "recovering";
-    private const byte Version = 1;
+    private const byte Version = 2;
+    private const int MaxBytes = 64 << 10;
 
     /// <summary>Creates the mark; durable on return.</summary>
-    public static void Set(IFileSystem files, string directory) => AtomicFile.Replace(files, Path.Combine(directory, Name), [Version]);
+    /// <param name="directory">The data directory.</param>
+    /// <param name="floor">The operator's floor of revisions, which a repetition must keep.</param>
+    /// <param name="lives">The recovery changes the cluster's id and its logs, so a repetition could not find these again.</param>
+    public static void Set(DataDirectory directory, ulong floor, byte[] lives)
+    {
+        byte[] mark = [Version, .. new byte[sizeof(ulong)], .. lives];
+        BinaryPrimitives.WriteUInt64LittleEndian(mark.AsSpan(1), floor);
+        AtomicFile.Replace(directory.Files, PathIn(directory), mark);
+    }
+
+    /// <summary>Returns the arguments of <see cref="Set"/>; null without a mark of this version.</summary>
+    public static (ulong Floor, byte[] Lives)? Read(DataDirectory directory) =>
+        AtomicFile.Peek(directory.Files, PathIn(directory), MaxBytes) is [Version, .. { Length: > sizeof(ulong) } rest]
+            ? (BinaryPrimitives.ReadUInt64LittleEndian(rest), rest[sizeof(ulong)..]) : null;
 
     /// <summary>True if a recovery has begun and not ended. One with an empty mark has ended if it has left one member.</summary>
     public static bool IsInterrupted(DataDirectory directory) =>
-        AtomicFile.Peek(directory.Files, PathIn(directory), maxBytes: 1) is { } mark
+        AtomicFile.Peek(directory.Files, PathIn(directory), MaxBytes) is { } mark
         && (mark.Length > 0 || directory.Members.Current.Members.Count > 1);
 
     /// <summary>Ends a recovery; durable on return.</summary>

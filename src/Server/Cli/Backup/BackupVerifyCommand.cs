@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text.Json;
+using RaftKv.Engine;
 using RaftKv.Engine.Encryption;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Settings;
@@ -97,6 +98,9 @@ internal static class BackupVerifyCommand
             : throw new CommandLineException(ExitCode.Failed, $"{useless} of {Terminal.Count(directory.Backups.Count, "backup")} cannot be restored");
     }
 
+    private static string DescribeBranch(List<BackupMoment> branch) =>
+        $"{TimeText.Exact(branch[0].Header.Time)} to {TimeText.Exact(branch[^1].Header.Time)} ({branch[0].Life.Origin})";
+
     private static List<StoredTenant> TenantsOf(BackupDirectory directory)
     {
         var found = new OrderedDictionary<(string Cluster, string Name), StoredTenant>();
@@ -141,6 +145,13 @@ internal static class BackupVerifyCommand
         foreach (var same in directory.Moments.Where(m => m.Header.LostGroups is not null).GroupBy(m => string.Join(", ", m.Header.LostGroups!)))
             console.Profile.Out.Writer.WriteLine($"the keys that were given up with group {same.Key} are missing from "
                 + $"{TimeText.Exact(same.First().Header.Time)} to {TimeText.Exact(same.Last().Header.Time)}");
+        foreach (var cluster in directory.Moments.GroupBy(m => m.Header.Cluster))
+        {
+            if (ClusterLife.FindBranches([.. cluster]) is [_, _, ..] branches)
+                console.Profile.Out.Writer.WriteLine($"the history of cluster {PrintableText.Of(cluster.Key)} has several branches, so a restore "
+                    + $"asks you to choose: {string.Join(", ", branches.Select(DescribeBranch))}");
+        }
+
         // Moments that only lack an earlier file: one line for the reason that they share.
         foreach (var lost in directory.Moments.Where(m => m.Problem is not null && m.Backup.Problem is null).GroupBy(m => m.Problem))
             console.Profile.Out.Writer.WriteLine($"{Terminal.Count(lost.Count(), "moment")} from {Terminal.Time(lost.First().Header.Time)} to "

@@ -115,6 +115,8 @@ internal static class StatusCommand
             console.MarkupLine($"[yellow]backups:[/] {Markup.Escape(PrintableText.Of(problem))}");
         if (cluster.Balancing is { } balancing)
             Show(balancing, console);
+        if (cluster.RevisionWarning is { } lead)
+            console.MarkupLine($"[yellow]revisions:[/] {Markup.Escape(lead)}");
         foreach (var port in cluster.OpenPorts ?? [])
             console.MarkupLine($"[yellow]open port of the node that answered:[/] {Markup.Escape(PrintableText.Of(port))}");
         foreach (var index in cluster.UndeclaredIndexes ?? [])

@@ -20,7 +20,7 @@ internal sealed class ArchivingNodes(SteppedTime clock, BackupPlaces places, str
 
     public ILogger Logger { get; set; } = NullLogger.Instance;
 
-    public DateTimeOffset? RecoveredAt { get; init; }
+    public ClusterLife Life { get; init; } = ClusterLife.First;
 
     public bool HasLeader { get; set; } = true;
 
@@ -48,7 +48,7 @@ internal sealed class ArchivingNodes(SteppedTime clock, BackupPlaces places, str
     }
 
     public ArchiveKeeper Start(string node, BackupPlaces? own = null, MasterKey? master = null, bool isReleased = false) =>
-        new(Options, own ?? places, node, new(Cuts, cluster, master, clock) { RecoveredAt = RecoveredAt }, Logger, isReleased ? null : this);
+        new(Options, own ?? places, node, new(Cuts, cluster, master, clock) { Life = Life }, Logger, isReleased ? null : this);
 
     /// <summary>In each minute a key changes, and each keeper has a round.</summary>
     public async Task RunAsync(int minutes, params ArchiveKeeper[] keepers)

@@ -38,7 +38,7 @@ public sealed class OtherClustersTests
     {
         var old = new ArchivingNodes(_clock, _places, ArchiveBucket.Url);
         await old.RunAsync(2, old.Start("n2"));
-        var recovered = new ArchivingNodes(_clock, _places, ArchiveBucket.Url) { RecoveredAt = _clock.GetUtcNow() };
+        var recovered = new ArchivingNodes(_clock, _places, ArchiveBucket.Url) { Life = Recover() };
         var survivor = recovered.Start("n1");
         await recovered.RunAsync(6, survivor);
         Assert.Empty(recovered.Status.Problems);
@@ -55,7 +55,7 @@ public sealed class OtherClustersTests
     public async Task Only_a_recovered_cluster_removes_the_files_of_the_other_life_once_that_has_ended(bool isRecovered, int hours, bool areKept)
     {
         var old = new ArchivingNodes(_clock, _places, ArchiveBucket.Url);
-        var recovered = new ArchivingNodes(_clock, _places, ArchiveBucket.Url) { RecoveredAt = _clock.GetUtcNow() };
+        var recovered = new ArchivingNodes(_clock, _places, ArchiveBucket.Url) { Life = Recover() };
         var (running, stopped) = isRecovered ? (recovered, old) : (old, recovered);
         running.Options = running.Options with { Keep = TimeSpan.FromHours(1) };
         await stopped.RunAsync(3, stopped.Start("n1"));
@@ -64,6 +64,37 @@ public sealed class OtherClustersTests
         _clock.Advance(TimeSpan.FromHours(hours));
         await running.RunAsync(1, keeper);
         Assert.Equal(areKept ? "n1:2 n1:3" : "n1:2", await running.DescribeChainsAsync());
+    }
+
+    [Fact]
+    public async Task A_life_keeps_the_files_of_its_sibling()
+    {
+        var abandoned = new ArchivingNodes(_clock, _places, ArchiveBucket.Url) { Life = Recover() };
+        await abandoned.RunAsync(3, abandoned.Start("n1"));
+        var running = new ArchivingNodes(_clock, _places, ArchiveBucket.Url) { Life = Recover() };
+        running.Options = running.Options with { Keep = TimeSpan.FromHours(1) };
+        var keeper = running.Start("n1");
+        await running.RunAsync(1, keeper);
+        _clock.Advance(TimeSpan.FromHours(50));
+        await running.RunAsync(1, keeper);
+        Assert.Equal("n1:2 n1:3", await running.DescribeChainsAsync());
+    }
+
+    [Fact]
+    public async Task A_recovered_copy_whose_clock_is_ahead_keeps_the_files_of_its_running_parent()
+    {
+        var ahead = new SteppedTime(_clock.GetUtcNow().AddDays(365));
+        var copy = new ArchivingNodes(ahead, _places, ArchiveBucket.Url) { Life = Recover() };
+        copy.Options = copy.Options with { Keep = TimeSpan.FromMinutes(5) };
+        var production = new ArchivingNodes(_clock, _places, ArchiveBucket.Url);
+        var (original, copied) = (production.Start("n1"), copy.Start("n1"));
+        for (var minute = 0; minute < 30; minute++)
+        {
+            await production.RunAsync(1, original);
+            await copy.RunAsync(1, copied);
+        }
+
+        Assert.Equal("n1:30 n1:30", await copy.DescribeChainsAsync());
     }
 
     [Fact]
@@ -80,4 +111,7 @@ public sealed class OtherClustersTests
         await successor.RunAsync(1, second);
         Assert.Matches("another cluster writes", Assert.Single(successor.Status.Problems));
     }
+
+    /// <summary>Returns a life that has all backups of the first one up to now.</summary>
+    private ClusterLife Recover() => new(_clock.GetUtcNow(), null, [new(_clock.GetUtcNow(), ulong.MaxValue)]);
 }

@@ -1,3 +1,4 @@
+using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Settings;
 using RaftKv.Tests.Harness;
@@ -89,36 +90,127 @@ public sealed class RestorePointChoiceTests
     }
 
     [Theory]
-    [InlineData(false, 0)]
-    [InlineData(false, 3)]
-    [InlineData(true, 0)]
-    public async Task A_recovered_cluster_is_chosen_until_its_former_members_write_again(bool wasRecoveredBefore, int lagDays)
+    [InlineData(0)]
+    [InlineData(365)]
+    [InlineData(-365)]
+    public async Task A_recovered_cluster_is_chosen_until_its_former_members_write_again(int clockDays)
     {
-        DateTimeOffset? former = wasRecoveredBefore ? _clock.GetUtcNow() : null;
-        await AddAsync(2, recoveredAt: former);
-        await AddAsync(2, recoveredAt: TimeOf(1).AddSeconds(1), lagDays: lagDays);
+        await AddAsync(2);
+        await AddAsync(2, life: Recover("a", After(1)), clockDays: clockDays);
         Assert.Equal(3, await ChooseAsync(new()));
-        await AddAsync(1, recoveredAt: former);
-        foreach (var options in new RestoreOptions[] { new(), new() { FromCluster = "1" }, new() { At = TimeOf(4).AddSeconds(1) } })
+        await AddAsync(1);
+        foreach (var options in new RestoreOptions[] { new(), new() { FromCluster = "1" }, new() { At = TimeOf(4).AddDays(400) } })
         {
             await AssertRefusedAsync(options, $"{OptionOf(3)} (recovered at");
-            await AssertRefusedAsync(options, OptionOf(4));
+            await AssertRefusedAsync(options, $"{OptionOf(4)} (not recovered; restore points of its own: 1, since");
         }
 
         Assert.Equal((3, 4), (await ChooseAsync(new() { At = TimeOf(3) }), await ChooseAsync(new() { At = TimeOf(4) })));
+        await AddAsync(1, life: ClusterLife.Of(_backups[3].Header));
+        Assert.Equal(5, await ChooseAsync(new() { FromCluster = "A" }));
         Assert.Equal(1, await ChooseAsync(new() { At = TimeOf(1).AddSeconds(30) }));
     }
 
     [Fact]
-    public async Task A_later_recovery_does_not_take_the_place_of_the_named_one()
+    public async Task A_survivor_that_lacks_a_backup_begins_another_branch()
     {
-        await AddAsync(1, id: "1");
-        await AddAsync(1, recoveredAt: TimeOf(0).AddSeconds(1), id: "a");
-        await AddAsync(1, recoveredAt: TimeOf(1).AddSeconds(1), id: "b");
-        await AssertRefusedAsync(new() { FromCluster = "a" }, OptionOf(1));
-        Assert.Equal(1, await ChooseAsync(new() { FromCluster = "a", At = TimeOf(1) }));
-        Assert.Equal((2, 2), (await ChooseAsync(new() { FromCluster = "b" }), await ChooseAsync(new() { FromCluster = "1" })));
+        await AddAsync(3);
+        _cuts.Put(1, [2], [2]);
+        await AddAsync(1, life: Recover("a", After(1)));
+        await AssertRefusedAsync(new(), "keys: 4");
+        await AssertRefusedAsync(new(), "keys: 5");
+        Assert.Equal(2, await ChooseAsync(new() { At = TimeOf(2).AddSeconds(30) }));
+        Assert.Equal(1, await ChooseAsync(new() { At = TimeOf(2).AddSeconds(30), FromCluster = "a" }));
     }
+
+    [Theory]
+    [InlineData(365, true)]
+    [InlineData(0, true)]
+    [InlineData(365, false)]
+    [InlineData(0, false)]
+    public async Task Two_recoveries_of_one_life_need_a_choice(int clockDays, bool hasParents)
+    {
+        await AddAsync(1);
+        await AddAsync(1, life: Recover("a", hasParents ? After(0) : null), clockDays: clockDays);
+        await AddAsync(1, life: Recover("b", hasParents ? After(0) : null));
+        await AssertRefusedAsync(new(), OptionOf(1));
+        await AssertRefusedAsync(new(), OptionOf(2));
+        await AssertRefusedAsync(new() { FromCluster = clockDays == 0 ? "a" : "b" }, OptionOf(2));
+        Assert.Equal(2, await ChooseAsync(new() { FromCluster = "b", At = clockDays == 0 ? null : TimeOf(2) }));
+    }
+
+    [Fact]
+    public async Task The_id_of_a_life_with_future_dates_hides_no_other_branch()
+    {
+        await AddAsync(1);
+        await AddAsync(1, life: Recover("a", After(0)), clockDays: 100 * 365);
+        await AddAsync(1, life: Recover("b", After(0)));
+        await AssertRefusedAsync(new() { FromCluster = "a" }, OptionOf(2));
+    }
+
+    [Fact]
+    public async Task A_copy_that_was_started_once_does_not_continue_later_backups()
+    {
+        await AddAsync(2);
+        await AddAsync(1, life: Recover("a", [After(0)[0] with { Until = TimeOf(1).AddSeconds(1) }]));
+        await AssertRefusedAsync(new(), OptionOf(1));
+    }
+
+    [Fact]
+    public async Task No_life_after_a_loss_of_partitions_takes_the_place_of_the_complete_backups()
+    {
+        await AddAsync(1);
+        await AddAsync(1, life: Recover("b", [.. After(0), new(TimeOf(0), 0, "a", LacksData: true)]));
+        await AssertRefusedAsync(new(), OptionOf(0));
+        Assert.Equal(1, await ChooseAsync(new() { FromCluster = "b" }));
+    }
+
+    [Fact]
+    public async Task The_id_of_a_recovered_cluster_also_chooses_the_lives_that_continue_it()
+    {
+        await AddAsync(1);
+        await AddAsync(1, life: Recover("a", After(0)));
+        await AddAsync(1, life: Recover("b", [.. After(0), .. After(1)]));
+        foreach (var id in new[] { null, "1", "a", "b" })
+            Assert.Equal(2, await ChooseAsync(new() { FromCluster = id }));
+        await AddAsync(1, life: Recover("c", [.. After(0), .. After(1)]));
+        await AssertRefusedAsync(new() { FromCluster = "a" }, OptionOf(2));
+        Assert.Equal(3, await ChooseAsync(new() { FromCluster = "c" }));
+    }
+
+    [Fact]
+    public async Task An_exact_time_falls_back_only_within_its_branch()
+    {
+        await AddAsync(2);
+        await AddAsync(1, tenants: ["a"], life: Recover("a", After(0)));
+        Assert.Equal(0, await ChooseAsync(new() { At = TimeOf(2), Tenants = ["b"] }));
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(3)]
+    public async Task The_only_recovery_of_version_0_6_is_told_by_its_date(int lagDays)
+    {
+        await AddAsync(2);
+        await AddAsync(2, life: Recover("a", null), lagDays: lagDays);
+        Assert.Equal(3, await ChooseAsync(new()));
+        await AddAsync(1);
+        await AssertRefusedAsync(new(), OptionOf(4));
+    }
+
+    [Fact]
+    public async Task A_recovery_of_version_0_6_with_a_future_date_needs_a_choice()
+    {
+        await AddAsync(1);
+        await AddAsync(1, life: new(DateTimeOffset.UtcNow.AddDays(2), "a", null));
+        await AssertRefusedAsync(new(), OptionOf(0));
+    }
+
+    private ClusterLife Recover(string id, EndedLife[]? earlier) => new(_clock.GetUtcNow().AddSeconds(1), id, earlier);
+
+    /// <summary>Returns the life of a backup, up to that backup.</summary>
+    private EndedLife[] After(int backup) =>
+        [new(_backups[backup].Header.ClusterTime!.Value, _backups[backup].Header.CutIndex, ClusterLife.Of(_backups[backup].Header).Id)];
 
     private DateTimeOffset TimeOf(int backup) => _backups[backup].Header.Time;
 
@@ -139,15 +231,18 @@ public sealed class RestorePointChoiceTests
     }
 
     private async Task AddAsync(
-        int count, string cluster = "1", string[]? tenants = null, DateTimeOffset? recoveredAt = null, int lagDays = 0, string? id = null)
+        int count, string cluster = "1", string[]? tenants = null, ClusterLife? life = null, int lagDays = 0, int clockDays = 0)
     {
         for (var i = 0; i < count; i++)
         {
             _clock.Advance(TimeSpan.FromMinutes(1));
             await using var cut = await _cuts.OpenAsync(default);
-            var header = new BackupHeader { Id = Guid.NewGuid(), Cluster = cluster, Time = cut.Time, ClusterTime = cut.Time, Needs = 2 };
-            header = header with { RecoveredAt = recoveredAt, ClusterTime = cut.Time.AddDays(-lagDays) };
-            header = id is null ? header : header with { Source = new() { Id = id } };
+            var header = new BackupHeader
+            {
+                Id = Guid.NewGuid(), Cluster = cluster, Time = cut.Time.AddDays(clockDays), ClusterTime = cut.Time.AddDays(-lagDays), Needs = 2,
+                CutIndex = cut.Id,
+                RecoveredAt = life?.RecoveredAt, EarlierLives = life?.Earlier, Source = life is null ? null : new() { Id = life.Id },
+            };
             var (path, _) = await BackupFiles.CreateAsync(_files, Home, async stream =>
             {
                 await new CutWriter(cut, _clock) { Tenants = tenants ?? [] }.WriteAsync(stream, header, null, default);

@@ -147,7 +147,7 @@ public sealed class GrowingTokenTests
         floor = 0;
         await site.CopyAsync();
         await site.Node.RestoreAsync(new MemoryStream(await site.BackUpAsync()), new() { Replace = true });
-        await site.RecoverAsync();
+        await site.RecoverAsync(floor: 0);
         Assert.InRange(await site.GrantAsync(), raised + 1, 1UL << 53);
     }
 
@@ -210,10 +210,12 @@ public sealed class GrowingTokenTests
             Copy(directory + ".copy", directory);
         });
 
-        public async Task RecoverAsync()
+        public async Task RecoverAsync(ulong? floor = null)
         {
             await StopAsync();
-            await SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(default);
+            var recovery = SurvivorRecovery.Open(cluster.DirectoryOf(0));
+            recovery.RevisionFloor = floor;
+            await recovery.RunAsync(default);
             await (await cluster.StartAsync(0)).FirstReady;
         }
 

@@ -579,7 +579,7 @@ public sealed class CommandLineTests
                         or "--target" or "--once" or "--tenant" or "--as" or "--at" or "--rate" or "--key-file"
                         or "--name" or "--role" or "--expires" or "--since" or "--action" or "--dead" or "--cluster-secret"
                         or "--replace" or "--reverse" or "--limit" or "--values" or "--backup" or "--prefix" or "--output"
-                        or "--all-tenants" => settings,
+                        or "--all-tenants" or "--archive" => settings,
                     _ => throw new InvalidOperationException($"the example '{example}' has a flag that this test does not know"),
                 };
             }

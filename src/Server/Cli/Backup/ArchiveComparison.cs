@@ -1,0 +1,90 @@
+using System.Text.Json;
+using RaftKv.Engine;
+using RaftKv.Engine.Encryption;
+using RaftKv.Hosting.Backup;
+using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Settings;
+
+namespace RaftKv.Server.Cli;
+
+/// <summary>Tells whether a survivor has all that the backups of its cluster have. It compares positions in the logs, and no dates.</summary>
+/// <param name="IsSurvivorBehind">True if a restore point of the survivor's history has data that the survivor lacks.</param>
+/// <param name="LacksCut">True if its meta group has such a restore point, so that the positions alone show no fork.</param>
+/// <param name="HighestRevision">Highest revision in the backups of that history.</param>
+/// <param name="Lines">The result for the operator. It gives no advice, because the survivor can also have data that a backup lacks.</param>
+internal sealed record ArchiveComparison(bool IsSurvivorBehind, bool LacksCut, ulong HighestRevision, IReadOnlyList<string> Lines)
+{
+    /// <exception cref="CommandLineException">The backups cannot be read, or none is of the survivor's cluster.</exception>
+    public static async Task<ArchiveComparison> RunAsync(
+        string path, string node, SurvivorReport survivor, MasterKey? master, CancellationToken cancellation)
+    {
+        try
+        {
+            var directory = await BackupDirectory.OpenAsync(BackupLocation.Places.ForReading(path), cancellation);
+            var moments = FindMoments(directory, survivor.BackupCluster);
+            var next = new ClusterLife(DateTimeOffset.MaxValue, cluster: "", survivor.Lives!.Lives);
+            var (own, later) = (moments.FindAll(next.Has), moments.FindAll(m => !next.Has(m) && IsSuccessor(m, survivor)));
+            var cuts = await FindLackingCutsAsync(directory, own, survivor, master, cancellation);
+            var others = ClusterLife.FindBranches(moments).Select(branch => branch[^1]).Except([.. own, .. later]);
+            List<string> lines =
+            [
+                .. later.GroupBy(m => (m.Life.Id, m.Header.IsPartial), (_, same) => same.Last())
+                    .Select(m => $"{node} is behind the backups: {Describe(m)} is later than its data."),
+                .. cuts.Select(cut => $"{node} is behind the backups in group {string.Join(", ", cut.Groups)}: {Describe(cut.Moment)} has more."),
+                .. own.TakeLast(later.Count + cuts.Count == 0 ? 1 : 0).Select(m => $"{node} has all of {Describe(m)}."),
+                .. others.Select(m => $"Another branch of the cluster's history ends with {Describe(m)}."),
+                .. directory.Backups.Where(b => b.Header is null).TakeLast(3).Select(b => $"A file could not be compared: {b.Problem}."),
+            ];
+            var highest = own.Concat(later).Select(m => m.Header.HighestRevision).DefaultIfEmpty().Max();
+            return new(later.Count + cuts.Count > 0, cuts.Count > 0, highest, lines);
+        }
+        catch (Exception e) when (ChosenBackup.IsUnreadable(e) || e is JsonException)
+        {
+            throw new CommandLineException(ExitCode.Failed, $"{e.Message.TrimEnd('.')}; nothing was changed", e);
+        }
+    }
+
+    private static string Describe(BackupMoment moment) =>
+        $"the restore point '{TimeText.Exact(moment.Header.Time)}' ({moment.Life.Origin}{(moment.Header.IsPartial ? "; only some tenants" : "")})";
+
+    /// <summary>True if a moment is of the survivor's life, or of one that began with at least the survivor's data.</summary>
+    private static bool IsSuccessor(BackupMoment moment, SurvivorReport survivor) =>
+        survivor.Lives!.Lives[^1] is var end && (moment.Life.Id == end.Id
+            || moment.Life.Earlier?.Any(life => life.Id == end.Id && life.Index >= end.Index && !life.LacksData) == true);
+
+    private static List<BackupMoment> FindMoments(BackupDirectory directory, string cluster)
+    {
+        if (directory.Moments.Where(m => m.Header.Cluster == cluster && m.Problem is null).ToList() is [_, ..] moments)
+            return moments;
+        var others = string.Join(", ", directory.Moments.Select(m => m.Header.Cluster).Distinct());
+        throw new CommandLineException(ExitCode.Failed, $"{directory.Path} has no sound backup of cluster {cluster}"
+            + $"{(others == "" ? "" : $"; it has backups of {PrintableText.Of(others)}")}; nothing was changed");
+    }
+
+    /// <summary>The meta group can be ahead of the others. A backup of some tenants does not take the place of one of all tenants.</summary>
+    private static async Task<List<(BackupMoment Moment, List<uint> Groups)>> FindLackingCutsAsync(
+        BackupDirectory directory, List<BackupMoment> own, SurvivorReport survivor, MasterKey? master, CancellationToken cancellation)
+    {
+        List<(BackupMoment, List<uint>)> found = [];
+        foreach (var last in own.GroupBy(m => m.Header.IsPartial, (_, same) => same.Last()))
+        {
+            if (FindLackingGroups(survivor, await directory.ReadTenantsAsync(last, master, cancellation)) is [_, ..] groups)
+                found.Add((last, groups));
+        }
+
+        return found;
+    }
+
+    /// <summary>The cut of a backup is an entry in the log of each group.</summary>
+    private static List<uint> FindLackingGroups(SurvivorReport survivor, IReadOnlyList<BackupTenant> tenants)
+    {
+        // The default tenant lies in the data group with the lowest number.
+        var first = survivor.Held.Skip(1).Select(end => end.Group).Concat(survivor.Lost).Min();
+        var cuts = tenants.SelectMany(tenant => tenant.Partitions.Zip(
+            tenant.ReadRecord()?.Partitions ?? [default], (saved, placed) => (Group: saved.Number == 0 ? first : placed.Group, Saved: saved)));
+        var lacking = cuts.Where(cut => survivor.Lost.Contains(cut.Group)
+            ? cut.Saved.Keys > 0
+            : survivor.Held.Any(end => end.Group == cut.Group && end.Time < cut.Saved.LogTime));
+        return [.. lacking.Select(cut => cut.Group).Distinct().Order()];
+    }
+}

@@ -1,0 +1,64 @@
+using System.Text.RegularExpressions;
+using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Settings;
+using RaftKv.Server.Cli;
+using RaftKv.Tests.Harness;
+using RaftKv.Tests.Unit.Hosting;
+using Xunit;
+
+namespace RaftKv.Tests.Unit.Server.Cli;
+
+/// <summary>What <c>raftkv recover</c> finds when it compares a survivor with the backups.</summary>
+[Trait(Tier.Name, Tier.Gate)]
+[Trait(Timing.Name, Timing.Simulated)]
+public sealed class RecoverCommandTests
+{
+    [Fact]
+    public async Task A_survivor_that_has_missed_a_backup_is_recovered_only_on_request()
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.StartAllAsync();
+        var backups = Directory.CreateDirectory(cluster.DirectoryOf(0) + ".backups").FullName;
+        await cluster[0].DefaultTenant.PutAsync("k", "v");
+        await cluster[0].BackupAsync(backups);
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(1), default);
+        await cluster.StopAsync(2);
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(1), default);
+        var missed = await cluster[0].BackupAsync(backups);
+        await Task.WhenAll(cluster.StopAsync(0), cluster.StopAsync(1));
+
+        var current = await SurvivorRecovery.Open(cluster.DirectoryOf(0)).InspectAsync(default);
+        Assert.False((await CompareAsync(current)).IsSurvivorBehind);
+        var lagging = current with { Held = [current.Held[0], .. current.Held.Skip(1).Select(end => end with { Time = end.Time - 1000 })] };
+        var partial = current with { Held = [current.Held[0]], Lost = [1, 2] };
+        foreach (var report in new[] { lagging, partial, await SurvivorRecovery.Open(cluster.DirectoryOf(2)).InspectAsync(default) })
+        {
+            var line = Assert.Single((await CompareAsync(report)).Lines);
+            Assert.Matches($"is behind .*'{Regex.Escape(TimeText.Exact(missed.Time))}'", line);
+        }
+
+        var foreign = await Assert.ThrowsAsync<CommandLineException>(() => CompareAsync(current with { BackupCluster = "a1" }));
+        Assert.Contains($"no sound backup of cluster a1; it has backups of {current.BackupCluster}", foreign.Message, StringComparison.Ordinal);
+
+        var (before, error) = (new DirectoryCopy(cluster.DirectoryOf(2)), new StringWriter());
+        string[] command = ["recover", "--data", cluster.DirectoryOf(2), "--archive", backups, "--only-survivor", "n3"];
+        Assert.Equal(ExitCode.CannotStart, await CommandLineRoot.RunAsync(command, error));
+        Assert.Contains("n3 is behind the backups", error.ToString(), StringComparison.Ordinal);
+        Assert.True(before.IsUnchanged);
+        Assert.Equal(ExitCode.Ok, await CommandLineRoot.RunAsync([.. command, "--accept-loss"], error));
+
+        // That recovery is abandoned. Its backup puts neither the better survivor behind, nor the life that begins there.
+        foreach (var node in new[] { 2, 0 })
+        {
+            await (await cluster.StartAsync(node)).FirstReady;
+            await cluster[node].BackupAsync(backups);
+            await cluster.StopAsync(node);
+            var second = await CompareAsync(await SurvivorRecovery.Open(cluster.DirectoryOf(0)).InspectAsync(default));
+            Assert.False(second.IsSurvivorBehind);
+            Assert.Matches("^n has all of .*Another branch", string.Concat(second.Lines));
+            await SurvivorRecovery.Open(cluster.DirectoryOf(0)).RunAsync(acceptsLoss: false);
+        }
+
+        Task<ArchiveComparison> CompareAsync(SurvivorReport report) => ArchiveComparison.RunAsync(backups, "n", report, null, default);
+    }
+}
