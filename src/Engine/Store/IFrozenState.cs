@@ -58,4 +58,8 @@ public interface IFrozenRecords : IDisposable
 }
 
 /// <summary>A space of a frozen state, with the number of its keys and the bytes of keys and values.</summary>
-public readonly record struct FrozenSpace(Space Name, long Keys, long Bytes);
+public readonly record struct FrozenSpace(Space Name, long Keys, long Bytes)
+{
+    /// <inheritdoc cref="IGroupState.IndexBytesOf"/>
+    public long IndexBytes { get; init; }
+}

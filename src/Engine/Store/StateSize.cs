@@ -9,7 +9,7 @@ public readonly record struct StateSize(long DiskBytes, long IndexBytes)
     public const int RealIndexLevel = 6;
 
     /// <summary>Average bytes of a record beside its key and value: headers, lengths, the prefix of its space, and padding.</summary>
-    private const int RecordBytes = 28 + RecordHeader.Size;
+    public const int RecordBytes = 28 + RecordHeader.Size;
 
     private static readonly Keyspace[] Keyspaces = Enum.GetValues<Keyspace>();
 

@@ -30,6 +30,9 @@ internal sealed class NodeBackups(
     /// <summary>The key that opens this node's backups; null if they are not encrypted.</summary>
     public MasterKey? Master => _master;
 
+    /// <summary>See <see cref="ClusterRestore.MeasureRoom"/>; null before the start.</summary>
+    public Func<CancellationToken, Task<ClusterRoom?>>? MeasureRoom { get; set; }
+
     /// <summary>Reads the key that encrypts backups. Call it when the node starts.</summary>
     public void ReadMasterKey() => _master = node.ReadMasterKey();
 
@@ -115,6 +118,7 @@ internal sealed class NodeBackups(
                 {
                     Master = options.ReadMasterKey() ?? _master,
                     Memory = link.FindNode()?.Runtime.Memory,
+                    MeasureRoom = token => MeasureRoom?.Invoke(token) ?? Task.FromResult<ClusterRoom?>(null),
                 };
                 return await run(restore, either.Token).ConfigureAwait(false);
             }

@@ -1,5 +1,6 @@
 using RaftKv.Consensus.Groups.Node;
 using RaftKv.Consensus.Placement;
+using RaftKv.Consensus.Tenants;
 using RaftKv.Hosting.Node;
 
 namespace RaftKv.Hosting.Cluster;
@@ -8,7 +9,7 @@ namespace RaftKv.Hosting.Cluster;
 /// Measures the load of the groups that this node leads, and writes lasting changes to the catalogue. The cluster
 /// balances replicas and leaderships by them.
 /// </summary>
-internal sealed class LoadKeeper(GroupCatalogue catalogue, NodeRuntime runtime, ulong self) : IKeeper
+internal sealed class LoadKeeper(GroupCatalogue catalogue, Catalogue records, NodeRuntime runtime, ulong self) : IKeeper
 {
     /// <summary>Nanoseconds between two measurements.</summary>
     private const long Interval = 10_000_000_000;
@@ -52,6 +53,9 @@ internal sealed class LoadKeeper(GroupCatalogue catalogue, NodeRuntime runtime, 
 
     private async Task ChangeAsync(Dictionary<uint, int> loads, CancellationToken cancellationToken)
     {
+        // A restore fills its groups one after the other, and has planned with their present nodes.
+        if (await records.HasLocalRecordAsync(RestoreRecord.Prefix, cancellationToken).ConfigureAwait(false))
+            return;
         await catalogue.ChangeAsync(
             map =>
                 map.Groups.Where(g => loads.TryGetValue(g.Number, out var load) && load != g.Load)

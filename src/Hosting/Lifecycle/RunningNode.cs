@@ -88,6 +88,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
         _revisions = new RevisionKeeper(Runtime, node.Options, open.Directory.IsNew, _logger);
         _refusedTenants = new RefusedTenants(node.Catalogue, Runtime);
         (_loadReports, _balancing) = (new LoadReports(Runtime, node.Options), new BalanceStatus(node.Catalogue));
+        node.Backups.MeasureRoom = new RoomSurvey(Runtime, _loadReports, node.Options.ReplicationFactor, node.Clock).RunAsync;
         _declarations = new DeclarationsKeeper(RecordSchemas.Of(node.DefaultClient.Context).Undeclared, open, node.Catalogue);
         _readiness = new ReadinessKeeper(Open, () => DescribeReadiness().Explain(Describe()), _timer, firstReady, _logger)
         {
@@ -347,7 +348,7 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             new ZoneKeeper(_node.Groups, Runtime, Number, options),
             _absences,
             new PlacementKeeper(_node.Groups, _membership, _absences, Open, options.ReplaceLostNodesAfter, _logger),
-            new LoadKeeper(_node.Groups, Runtime, Number),
+            new LoadKeeper(_node.Groups, _node.Catalogue, Runtime, Number),
             _loadReports,
             _balancing,
             new UpgradeKeeper(_node.Members.Upgrade, Open, _logger),

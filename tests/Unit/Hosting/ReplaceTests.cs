@@ -138,7 +138,7 @@ public sealed class ReplaceTests
             Id = 1, InitialPartitionCount = 64, Partitions = [.. Enumerable.Range(1, 64).Select(p => new TenantPartition((uint)p, 1))],
         };
         await cluster.Tenants.Restores().Records.BeginRestoreAsync(
-            [.. Enumerable.Range(0, 50).Select(i => new RestoredTenant($"t{i}", 0, record))], default);
+            [.. Enumerable.Range(0, 50).Select(i => new RestoredTenant($"t{i}", 0, record))], null, default);
         cluster.Groups[0].Fault = operation => operation.Kind == OperationKind.Write && !DiskHealth.NeedsNoSpace(0, operation.Command.Span)
             ? (OperationStatus.Unavailable, "the disk is full") : null;
         Assert.False(await cluster.EndAsync());
@@ -184,7 +184,8 @@ public sealed class ReplaceTests
         using var cluster = await Cluster.CreateAsync(FeatureLevel.First);
         cluster.Groups[1].Fault = operation => operation.Kind == OperationKind.Write ? (OperationStatus.Unavailable, "the level is too low") : null;
         await Assert.ThrowsAsync<RestoreException>(
-            () => cluster.Tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("default", 0, TenantRecord.CreateDefault())], default));
+            () => cluster.Tenants.Restores().Records.BeginRestoreAsync(
+                [new RestoredTenant("default", 0, TenantRecord.CreateDefault())], null, default));
     }
 
     private static TenantDirectory DirectoryOf(IOperationExecutor groups) => new(

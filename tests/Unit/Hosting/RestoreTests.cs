@@ -392,7 +392,7 @@ public sealed class RestoreTests : IDisposable
     [Fact]
     public async Task The_keeper_ends_a_restore_that_is_no_longer_renewed()
     {
-        var restore = await _tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default);
+        var restore = await _tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], null, default);
         var keeper = new RestoreKeeper(_tenants.Parts.Catalogue, _tenants.Restores().Records);
         var revision = restore.Order;
         for (var now = 0L; now <= 3 * RestoreKeeper.Patience; now += RestoreKeeper.Patience / 2)
@@ -415,7 +415,7 @@ public sealed class RestoreTests : IDisposable
         await Task.WhenAll(backups.Select((b, i) => RestoreAsync(b, new RestoreOptions { Tenants = ["orders"], As = "copy" + i })));
         for (var i = 0; i < 8; i++)
             Assert.Equal(20, await CountAsync(_tenants.Open("copy" + i)));
-        await _tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default);
+        await _tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], null, default);
         var refusal = await Assert.ThrowsAsync<RestoreException>(() => RestoreAsync(CreateBackup()));
         Assert.StartsWith("Another restore is creating tenant orders.", refusal.Message, StringComparison.Ordinal);
     }
@@ -440,7 +440,7 @@ public sealed class RestoreTests : IDisposable
                 return () => goOn.Task;
             },
         };
-        var begun = DirectoryOf(first).Restores().Records.BeginRestoreAsync(tenants, default);
+        var begun = DirectoryOf(first).Restores().Records.BeginRestoreAsync(tenants, null, default);
         await hasNumbers.Task;
         var second = new HeldUpExecutor(_groups)
         {
@@ -450,7 +450,8 @@ public sealed class RestoreTests : IDisposable
                 return begun;
             },
         };
-        var refusal = await Assert.ThrowsAsync<RestoreException>(() => DirectoryOf(second).Restores().Records.BeginRestoreAsync(tenants, default));
+        var refusal = await Assert.ThrowsAsync<RestoreException>(
+            () => DirectoryOf(second).Restores().Records.BeginRestoreAsync(tenants, null, default));
         Assert.StartsWith("Another restore is creating tenant default.", refusal.Message, StringComparison.Ordinal);
         Assert.Equal(
             (await begun).Note.Id, Assert.Single(await _tenants.Parts.Catalogue.ListRestoresAsync(ReadConsistency.Linearizable, default)).Note.Id);
@@ -462,7 +463,7 @@ public sealed class RestoreTests : IDisposable
     [Fact]
     public async Task A_restore_that_the_cluster_has_ended_cannot_be_committed()
     {
-        var restore = await _tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default);
+        var restore = await _tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], null, default);
         Assert.False(await _tenants.Restores().Records.EndRestoreAsync(restore.Note.Key, default));
         var refusal = await Assert.ThrowsAsync<RestoreException>(
             () => _tenants.Restores().Commit.CommitRestoreAsync(restore, 1UL << 41, null, default));

@@ -72,7 +72,7 @@ public sealed class RestoreWithClientsTests : IDisposable
         {
             using var groups = CreateGroups();
             var clients = DirectoryOf(groups);
-            var earlier = await clients.Restores().Records.BeginRestoreAsync([DefaultTenant], default);
+            var earlier = await clients.Restores().Records.BeginRestoreAsync([DefaultTenant], null, default);
             var catalogue = new Tenant(groups, new FixedRoute(PartitionRoute.Catalogue), CommandLimits.Default, TimeSpan.FromSeconds(5));
             await catalogue.PutAsync(earlier.Note.Key, (earlier.Note with { IsCancelled = true }).Write());
             await CreateEmptyAsync(groups, clients, 2);
@@ -96,7 +96,7 @@ public sealed class RestoreWithClientsTests : IDisposable
                     return wasTaken ? WriteAsync : requests++ == at ? EndAsync : null;
                 },
             };
-            await SucceedsAsync(() => DirectoryOf(next).Restores().Records.BeginRestoreAsync([DefaultTenant], default));
+            await SucceedsAsync(() => DirectoryOf(next).Restores().Records.BeginRestoreAsync([DefaultTenant], null, default));
             arrives.TrySetResult();
             if (ending is null)
                 break;
@@ -132,7 +132,7 @@ public sealed class RestoreWithClientsTests : IDisposable
         await database.DeleteAsync("k");
         var isHeldUp = false;
         var slow = new HeldUpExecutor(groups) { Before = operation => !isHeldUp && Is(operation, CommandKind.SetPartition) ? OvertakeAsync : null };
-        Assert.False(await SucceedsAsync(() => DirectoryOf(slow).Restores().Records.BeginRestoreAsync([DefaultTenant], default)));
+        Assert.False(await SucceedsAsync(() => DirectoryOf(slow).Restores().Records.BeginRestoreAsync([DefaultTenant], null, default)));
         await database.PutAsync("k", "v");
         Assert.Equal("v", (await DatabaseOf(groups, clients, 2).GetAsync("k"))?.Text);
 
@@ -142,7 +142,7 @@ public sealed class RestoreWithClientsTests : IDisposable
             await clients.Restores().Records.EndRestoreAsync(
                 (await clients.Parts.Catalogue.ListRestoresAsync(ReadConsistency.Linearizable, default))[0].Note.Key, default);
             await clients.Restores().Records.EndRestoreAsync(
-                (await clients.Restores().Records.BeginRestoreAsync([DefaultTenant], default)).Note.Key, default);
+                (await clients.Restores().Records.BeginRestoreAsync([DefaultTenant], null, default)).Note.Key, default);
         }
     }
 
@@ -232,7 +232,7 @@ public sealed class RestoreWithClientsTests : IDisposable
             var (tenants, begins) = (DirectoryOf(groups), default(bool?));
             var creation = DirectoryOf(HoldUp(groups, at, async () =>
                 begins = await SucceedsAsync(
-                    () => tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default))));
+                    () => tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], null, default))));
             var isCreated = await SucceedsAsync(() => creation.CreateAsync("orders"));
             if (begins is null)
                 break;
@@ -251,7 +251,7 @@ public sealed class RestoreWithClientsTests : IDisposable
         {
             using var groups = CreateGroups();
             var tenants = DirectoryOf(groups);
-            var restore = await tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default);
+            var restore = await tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], null, default);
             isEnded = false;
             var commits = DirectoryOf(HoldUp(groups, at, async () =>
             {
@@ -268,7 +268,7 @@ public sealed class RestoreWithClientsTests : IDisposable
     [Fact]
     public async Task A_renewal_without_an_answer_does_not_prevent_the_commit()
     {
-        var restore = await _tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], default);
+        var restore = await _tenants.Restores().Records.BeginRestoreAsync([new RestoredTenant("orders", 0, RecordOf(2))], null, default);
         Assert.NotEqual(restore.Order, await _tenants.Restores().Records.RenewRestoreAsync(restore.Note, restore.Order, default));
         await _tenants.Restores().Commit.CommitRestoreAsync(restore, LastRevision, null, default);
         Assert.True(await _tenants.Restores().Records.EndRestoreAsync(restore.Note.Key, default));
@@ -409,7 +409,7 @@ public sealed class RestoreWithClientsTests : IDisposable
         try
         {
             return await DirectoryOf(HoldUp(groups, request, action)).Restores().Records.BeginRestoreAsync(
-                [DefaultTenant, new RestoredTenant("default", 3, RecordOf(1))], default);
+                [DefaultTenant, new RestoredTenant("default", 3, RecordOf(1))], null, default);
         }
         catch (RestoreException)
         {

@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Consensus.Groups.Shards;
 using RaftKv.Consensus.Transport;
@@ -23,8 +24,14 @@ public sealed class PeerMessages(NodeRuntime node, ulong self, ITransport transp
     /// <summary>Called like <see cref="BroadcastReceived"/>, with the report of another node's load.</summary>
     internal Action<ReadOnlySpan<byte>>? ReportReceived { get; set; }
 
+    /// <summary>Called like <see cref="BroadcastReceived"/>, with the number of a node that asks for a report.</summary>
+    internal Action<ulong>? ReportRequested { get; set; }
+
     /// <summary>Begins the broadcast that carries a report. No other broadcast begins so: a tenant's name is never empty.</summary>
     private static ReadOnlySpan<byte> ReportMark => [0, 2];
+
+    /// <summary>Begins the request for a report. The sender's number (8) follows.</summary>
+    private static ReadOnlySpan<byte> RequestMark => [0, 3];
 
     /// <summary>Bytes of the messages that wait for the shard.</summary>
     internal long WaitingBytes => Interlocked.Read(ref _waitingBytes);
@@ -92,10 +99,20 @@ public sealed class PeerMessages(NodeRuntime node, ulong self, ITransport transp
         TrySend([peer], message.Length, (outbox, to) => outbox.AddBroadcast(to, message));
     }
 
+    /// <summary>Asks one node, which must know feature level 7, for a report. From any thread.</summary>
+    internal void RequestReport(ulong peer)
+    {
+        byte[] message = [.. RequestMark, .. new byte[sizeof(ulong)]];
+        BinaryPrimitives.WriteUInt64LittleEndian(message.AsSpan(RequestMark.Length), self);
+        TrySend([peer], message.Length, (outbox, to) => outbox.AddBroadcast(to, message));
+    }
+
     internal void OnBroadcast(ReadOnlySpan<byte> bytes)
     {
         if (bytes.StartsWith(ReportMark))
             ReportReceived?.Invoke(bytes[ReportMark.Length..]);
+        else if (bytes.StartsWith(RequestMark) && BinaryPrimitives.TryReadUInt64LittleEndian(bytes[RequestMark.Length..], out var asker))
+            ReportRequested?.Invoke(asker);
         else
             BroadcastReceived?.Invoke(bytes);
     }

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine.Store;
 
 namespace RaftKv.Consensus.Tenants.Balancing;
 
@@ -12,6 +13,9 @@ namespace RaftKv.Consensus.Tenants.Balancing;
 /// <param name="DiskRoom">Bytes that it can store before it refuses writes; 0 if its disk is tight, and negative while it refuses them.</param>
 internal sealed record LoadReport(ulong Node, bool IsManual, int Shards, long MemoryRoom, long DiskRoom, IReadOnlyList<ReplicaReport> Replicas)
 {
+    /// <summary>The memory and disk space that a restore can fill; null up to version 0.6.</summary>
+    public StateSize? UntilFull { get; init; }
+
     /// <summary>Returns null for bytes that this version cannot read.</summary>
     public static LoadReport? TryRead(ReadOnlySpan<byte> json)
     {

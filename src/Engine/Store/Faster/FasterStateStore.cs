@@ -672,7 +672,8 @@ public sealed class FasterStateStore : IStateStore
         _kv.Log.ShiftReadOnlyAddress(_kv.Log.TailAddress, wait: false);
         var found = spaces.Where(space => space.Keys.Count > 0).ToList();
         var incarnations = found.ToDictionary(space => space.Name, space => space.Incarnation);
-        return new FasterFrozenState(position, this, OpenTicket(found), [.. found.Select(s => new FrozenSpace(s.Name, s.Keys.Count, s.DataBytes))],
+        return new FasterFrozenState(position, this, OpenTicket(found),
+            [.. found.Select(s => new FrozenSpace(s.Name, s.Keys.Count, s.DataBytes) { IndexBytes = s.Usage.IndexBytes })],
             found.ToDictionary(space => space.Name, space => space.Keys.FreezeRoot()),
             found.Where(space => space.Expiries.Count > 0).ToDictionary(space => space.Name, space => space.Expiries.FreezeRoot()),
             name => findSpace(name) is { } present && present.Incarnation == incarnations[name] ? present.Keys : null);

@@ -146,6 +146,7 @@ internal sealed class CutCatalogue(IReadOnlyList<GroupAtCut> groups, Func<uint, 
         stored.Write(guards);
         return new CutPartition(partition.Number, partition.Revision, group.LogTime, partition.Keys, partition.Bytes, guards.Span.ToArray())
         {
+            IndexBytes = partition.IndexBytes,
             WallLead = group.WallLead,
             StateHash = group.StateHash,
         };

@@ -51,12 +51,15 @@ internal sealed class CutState(IOperationExecutor executor, IReadOnlyDictionary<
     private async Task<GroupAtCut> DescribeAsync(uint group, CancellationToken cancellationToken)
     {
         var found = new List<PartitionAtCut>();
+        // Every program that knows the level can answer, also if this group has not reached it yet.
+        var hasIndexes = executor.FeatureLevel >= DescribeCutCommand.IndexesLevel;
         for (uint from = 0; ;)
         {
             // Linearizable: this node's replica answers when it has applied the cut.
-            var answer = await AskAsync(group, OperationKind.Read, into => DescribeCutCommand.Encode(into, indexes[group], from), cancellationToken)
+            var answer = await AskAsync(
+                group, OperationKind.Read, into => DescribeCutCommand.Encode(into, indexes[group], from, hasIndexes), cancellationToken)
                 .ConfigureAwait(false);
-            var (logTime, transactions, hasMore, partitions) = DescribeCutCommand.ReadResult(answer.Result);
+            var (logTime, transactions, hasMore, partitions) = DescribeCutCommand.ReadResult(answer.Result, hasIndexes);
             found.AddRange(partitions);
             if (!hasMore)
             {

@@ -170,6 +170,9 @@ internal sealed class CutWriter(IClusterCut cut, TimeProvider clock)
                 Number = p.Number, Revision = p.Revision, LogTime = p.LogTime, WallLead = p.WallLead, Keys = digests[p.Number]?.Keys ?? 0,
                 Elements = digests[p.Number]?.Elements ?? 0, IsLost = p.LostGroup != 0, Bytes = level >= RestoreRecord.ProgressLevel ? p.Bytes : 0,
                 Digest = digests[p.Number]?.Sum.ToString("x16", CultureInfo.InvariantCulture), Guards = p.Guards.Length == 0 ? null : p.Guards,
+                // Keys with a lease are left out.
+                KeyIndexBytes = (long)(p.IndexBytes.Keys * Math.Min(1, (digests[p.Number]?.Keys ?? 0) / Math.Max(1.0, p.Keys))),
+                ElementIndexBytes = p.IndexBytes.Elements,
             }),
         ],
     };

@@ -94,6 +94,9 @@ internal sealed record CutTenant(string Name, TenantRecord? Record, IReadOnlyLis
 /// <param name="Guards">Guards, in the format of <c>PartitionGuards</c>.</param>
 internal sealed record CutPartition(uint Number, ulong Revision, long LogTime, long Keys, long Bytes, byte[] Guards)
 {
+    /// <summary>Memory of the indexes of these keys and elements; 0 below feature level 7.</summary>
+    public (long Keys, long Elements) IndexBytes { get; init; }
+
     /// <summary>Milliseconds by which the group's date is ahead of its log time.</summary>
     public long WallLead { get; init; }
 

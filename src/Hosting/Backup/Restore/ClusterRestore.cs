@@ -17,7 +17,7 @@ namespace RaftKv.Hosting.Backup;
 
 /// <summary>
 /// Restores tenants from a backup:
-/// 1. It records the restore in the catalogue, and creates partitions that no tenant has yet.
+/// 1. It plans where the data fits, records the restore in the catalogue, and creates partitions that no tenant has yet.
 /// 2. It loads all records, reads them again, and compares the two.
 /// 3. It activates the partitions, with revisions above all that the backup and the cluster have given.
 /// 4. One entry of the catalogue makes all tenants visible. This is the commit point.
@@ -36,6 +36,9 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
     /// <summary>Time for which this node tries to remove a failed restore before it leaves that to the leader of the meta group.</summary>
     private static readonly TimeSpan EndTime = TimeSpan.FromSeconds(10);
 
+    /// <summary>Time between two plans. All replicas free the memory of a tenant that was just dropped in it.</summary>
+    private static readonly TimeSpan PlanningPause = TimeSpan.FromSeconds(2);
+
     private readonly RestoreParts _parts = new(tenants);
     private readonly ClientClock _clock = ClientClock.Of(executor);
 
@@ -44,6 +47,9 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
 
     /// <summary>The budget from which the restore borrows its buffers; null for none.</summary>
     public MemoryBudget? Memory { get; init; }
+
+    /// <summary>Asks the nodes for their room; null to place the partitions regardless of their sizes.</summary>
+    public Func<CancellationToken, Task<ClusterRoom?>>? MeasureRoom { get; init; }
 
     /// <summary>Time for which a group may be without a leader before the restore fails.</summary>
     public TimeSpan Patience { get; init; } = TimeSpan.FromSeconds(60);
@@ -183,7 +189,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
 
         try
         {
-            return await _parts.Records.BeginRestoreAsync(targets, cancellationToken).ConfigureAwait(false) with
+            return await PlaceAndRecordAsync(targets, options, reporter, cancellationToken).ConfigureAwait(false) with
             {
                 IsInitial = options.IsInitial,
                 Ancestor = options.Tenants.Count == 0 && !backup.IsPartial ? backup.Cluster : null,
@@ -194,6 +200,31 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         {
             // A service has created the tenant since the match.
             return await BeginAsync(planned, backup, options, reporter, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    private async Task<BegunRestore> PlaceAndRecordAsync(
+        IReadOnlyList<RestoredTenant> targets, RestoreOptions options, RestoreReporter reporter, CancellationToken cancellationToken)
+    {
+        for (var (began, shortfalls) = (_clock.GetTimestamp(), 0); ;)
+        {
+            var placement = (MeasureRoom is null ? null : await MeasureRoom(cancellationToken).ConfigureAwait(false)) is not { } room ? null
+                // The founders of a new cluster take their groups when they arrive.
+                : new RestorePlacement(room, executor.FeatureLevel,
+                    isSettled: !room.IsMoving && (!options.IsInitial || room.Connected.Count == room.Members.Members.Count),
+                    canWait: _clock.GetElapsedTime(began) < Patience);
+            try
+            {
+                return await _parts.Records.BeginRestoreAsync(targets, placement, cancellationToken).ConfigureAwait(false);
+            }
+            catch (NoRoomException e)
+            {
+                if (e.IsShortfall && ++shortfalls > 1)
+                    throw new RestoreException(e.Message);
+                if (!e.IsShortfall)
+                    reporter.ReportObstacle(e.Message);
+                await _clock.DelayAsync(PlanningPause, cancellationToken).ConfigureAwait(false);
+            }
         }
     }
 

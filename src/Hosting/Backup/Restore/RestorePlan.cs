@@ -182,12 +182,14 @@ internal static class RestorePlan
                     MaxElements = 0,
                     MaxValueBytes = 0,
                     MaxPartitionCount = 0,
+                    InitialPartitionCount = isDefault ? 1 : record.InitialPartitionCount,
                     Partitions = isDefault ? [new TenantPartition(0, 0)] : record.Partitions,
                     TargetPartitionCount = isDefault ? 0 : record.TargetPartitionCount,
                 }
                 : record,
             HasSettings: source.Record is not null)
         {
+            Saved = [.. source.Partitions.Zip(record.Partitions, static (data, place) => new SavedPartition(data, place))],
             Tokens = Read(source, static s => (s.Tokens ?? []).Select(t => new HashedToken(t.Hash, t.ReadRecord())).ToList()),
         };
     }

@@ -21,9 +21,11 @@ internal sealed class RestoreRecords(
     /// </summary>
     /// <exception cref="TenantExistsException">A tenant exists.</exception>
     /// <exception cref="RestoreException">The default tenant has keys, or another restore creates one of the tenants.</exception>
-    public async Task<BegunRestore> BeginRestoreAsync(IReadOnlyList<RestoredTenant> tenants, CancellationToken cancellationToken)
+    /// <exception cref="NoRoomException">The placement has found no room.</exception>
+    public async Task<BegunRestore> BeginRestoreAsync(
+        IReadOnlyList<RestoredTenant> tenants, RestorePlacement? placement, CancellationToken cancellationToken)
     {
-        var restore = await RecordAsync(tenants, cancellationToken).ConfigureAwait(false);
+        var restore = await RecordAsync(tenants, placement, cancellationToken).ConfigureAwait(false);
         try
         {
             await replacements.CheckAtRestAsync(restore.Tenants, cancellationToken).ConfigureAwait(false);
@@ -114,15 +116,18 @@ internal sealed class RestoreRecords(
                 ? [new TenantPartition(0, catalogue.Executor.DefaultRoute.Group)]
                 : partitions.Place(ring, id, tenant.Record.Partitions.Count);
             next += tenant.IsDefault ? 0 : (uint)placed.Count;
+            // With the divisions of the backup, each partition has the keys that it had, and so a known size.
+            placed = [.. placed.Zip(tenant.Record.Partitions, static (partition, saved) => partition with { Divisions = saved.Divisions })];
             return tenant with
             {
                 Owner = owners[tenant.Tenant],
-                Record = tenant.Record with { Id = id, InitialPartitionCount = placed.Count, Partitions = placed },
+                Record = tenant.Record with { Id = id, Partitions = placed },
             };
         }
     }
 
-    private async Task<BegunRestore> RecordAsync(IReadOnlyList<RestoredTenant> tenants, CancellationToken cancellationToken)
+    private async Task<BegunRestore> RecordAsync(
+        IReadOnlyList<RestoredTenant> tenants, RestorePlacement? placement, CancellationToken cancellationToken)
     {
         var names = tenants.Select(t => t.Tenant).Distinct(StringComparer.Ordinal).ToList();
         var created = tenants.Where(t => t.Replaced is null).Select(t => t.Tenant).Distinct(StringComparer.Ordinal).ToList();
@@ -150,6 +155,7 @@ internal sealed class RestoreRecords(
             // A partition in a group that is being removed would be lost.
             var (ring, groups) = await partitions.CurrentRingAsync(cancellationToken).ConfigureAwait(false);
             var placed = Place(tenants, first, ring);
+            placed = placement?.Arrange(placed, ring) ?? placed;
             var replaced = placed.SelectMany(t => (t.Replaced?.Partitions ?? [])
                 .Zip(t.Record.Partitions, static (present, twin) => new ReplacedPartition(present.Group, present.Number, twin.Number))).ToList();
             var note = new RestoreRecord(first, names, [.. placed.SelectMany(t => t.Record.Partitions)])

@@ -13,6 +13,9 @@ internal sealed record RestoredTenant(string Tenant, int Database, TenantRecord 
     /// <summary>Tokens with a name and a role, as they were in the backup.</summary>
     public IReadOnlyList<HashedToken> Tokens { get; init; } = [];
 
+    /// <summary>Its partitions in the backup.</summary>
+    public IReadOnlyList<SavedPartition> Saved { get; init; } = [];
+
     /// <summary><see cref="TenantRecord.Id"/> of the tenant, once the restore has begun.</summary>
     public uint Owner { get; init; }
 

@@ -10,10 +10,13 @@ using RaftKv.Hosting.Node;
 namespace RaftKv.Hosting.Cluster.Balancing;
 
 /// <summary>Measures this node's partitions once in each interval, and sends the result to the leader of the meta group, which keeps it.</summary>
-/// <remarks>The beginning and the end of a shortage are reported at once, with the loads of the last interval.</remarks>
+/// <remarks>
+/// The beginning and the end of a shortage are reported at once, with the loads of the last interval. So is the room, to a node that asks.
+/// </remarks>
 internal sealed class LoadReports : IKeeper
 {
     private readonly ConcurrentDictionary<ulong, (LoadReport Report, long At)> _received = [];
+    private readonly ConcurrentQueue<ulong> _askers = [];
     private readonly NodeRuntime _runtime;
     private readonly RaftKvOptions _options;
 
@@ -34,6 +37,7 @@ internal sealed class LoadReports : IKeeper
         _works = [.. runtime.Shards.Select(_ => new Dictionary<GroupView, long>())];
         _interval = options.Balancing.Interval.Ticks * TimeSpan.NanosecondsPerTick;
         runtime.Messages.ReportReceived = OnReport;
+        runtime.Messages.ReportRequested = OnRequest;
     }
 
     private ulong Self => _runtime.Configuration.Self;
@@ -43,8 +47,19 @@ internal sealed class LoadReports : IKeeper
     private bool IsShort => MemoryRoom < 0 || _runtime.Shards.Any(IsDiskShort);
 
     /// <summary>Returns the latest report of a node; null if there is none of the last two intervals. Thread-safe.</summary>
-    public LoadReport? Find(ulong node) =>
-        _received.TryGetValue(node, out var known) && _runtime.Now - known.At < 2 * _interval ? known.Report : null;
+    public LoadReport? Find(ulong node) => FindSince(node, _runtime.Now - (2 * _interval) + 1);
+
+    /// <summary>Returns the latest report of a node if it has arrived at or after a time; otherwise null. Thread-safe.</summary>
+    public LoadReport? FindSince(ulong node, long since) => _received.TryGetValue(node, out var known) && known.At >= since ? known.Report : null;
+
+    /// <summary>Asks this node or another one for a report. Thread-safe.</summary>
+    public void Request(ulong node)
+    {
+        if (node == Self)
+            OnRequest(node);
+        else
+            _runtime.Messages.RequestReport(node);
+    }
 
     /// <summary>Names a node whose options forbid automatic moves and splits; null if there is none. Thread-safe.</summary>
     public string? DescribeManualNode() =>
@@ -53,7 +68,7 @@ internal sealed class LoadReports : IKeeper
             : null;
 
     // A report can be lost, so a shortage is repeated.
-    public bool IsDue(KeeperRound round) => round.Now - _measuredAt >= _interval || IsShort != _sent.IsShort
+    public bool IsDue(KeeperRound round) => round.Now - _measuredAt >= _interval || IsShort != _sent.IsShort || !_askers.IsEmpty
         || (_sent.IsShort && (_runtime.Meta.Leader != _sent.Leader || round.Now - _sent.At >= _interval / 6));
 
     public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
@@ -65,25 +80,33 @@ internal sealed class LoadReports : IKeeper
         foreach (var node in _received.Keys.Where(node => Find(node) is null))
             _received.TryRemove(node, out _);
         Shard[] shards = [.. _runtime.Shards];
-        var (replicas, rooms) = (new List<ReplicaReport>[shards.Length], new long[shards.Length]);
+        var (replicas, rooms, disks) = (new List<ReplicaReport>[shards.Length], new long[shards.Length], new DiskRoom[shards.Length]);
+        HashSet<ulong> receivers = [];
+        while (_askers.TryDequeue(out var asker))
+            receivers.Add(asker);
         var isMeasured = await shards.RunOnEachAsync(_runtime.Failure, (shard, done) =>
         {
             replicas[shard.Number] = isIntervalOver ? Measure(shard, passed) : [];
-            rooms[shard.Number] = MeasureDiskRoom(shard);
+            disks[shard.Number] = shard.Context.Space.MeasureRoom();
+            rooms[shard.Number] = FindDiskRoom(shard, disks[shard.Number]);
             done();
         }, _options.Balancing.Interval).WaitAsync(cancellationToken).ConfigureAwait(false);
         if (!isMeasured)
             return;
         if (isIntervalOver)
             _replicas = [.. replicas.SelectMany(list => list)];
-        var report = new LoadReport(Self, _options.ManualPlacement, shards.Length, MemoryRoom, rooms.Min(), _replicas);
+        var report = new LoadReport(Self, _options.ManualPlacement, shards.Length, MemoryRoom, rooms.Min(), _replicas)
+        {
+            // The shards share the disk, and each can free its own garbage.
+            UntilFull = new(disks.Min(disk => disk.UntilFull) + disks.Sum(disk => disk.Garbage), _runtime.Memory.FullAt - _runtime.Memory.DataBytes),
+        };
         _sent = (_runtime.Meta.Leader, _runtime.Now, report.MemoryRoom < 0 || report.DiskRoom < 0);
-        if (_runtime.FeatureLevel < BalanceLimits.Level)
-            return;
-        if (_sent.Leader == Self)
+        if (_runtime.FeatureLevel >= BalanceLimits.Level && _sent.Leader != 0)
+            receivers.Add(_sent.Leader);
+        if (receivers.Remove(Self))
             Store(report);
-        else if (_sent.Leader != 0)
-            _runtime.Messages.Report(_sent.Leader, report.Write());
+        foreach (var receiver in receivers)
+            _runtime.Messages.Report(receiver, report.Write());
     }
 
     /// <summary>True also while writes still wait for space. A small copy would be complete before they are refused.</summary>
@@ -91,8 +114,14 @@ internal sealed class LoadReports : IKeeper
         shard.Context.Health is { IsStoreShort: true } or { RefusalOfWrites.Kind: RefusalKind.DiskFull };
 
     /// <summary>Returns the <see cref="LoadReport.DiskRoom"/> of a shard. Runs on its thread.</summary>
-    private static long MeasureDiskRoom(Shard shard) =>
-        IsDiskShort(shard) ? -1 : shard.Context.Space.MeasureRoom() is { IsTight: false } room ? Math.Max(0, room.UntilShort + room.Garbage) : 0;
+    private static long FindDiskRoom(Shard shard, DiskRoom room) =>
+        IsDiskShort(shard) ? -1 : room.IsTight ? 0 : Math.Max(0, room.UntilShort + room.Garbage);
+
+    private void OnRequest(ulong asker)
+    {
+        _askers.Enqueue(asker);
+        _runtime.Owner?.OnHealthChanged();
+    }
 
     private void OnReport(ReadOnlySpan<byte> message)
     {
