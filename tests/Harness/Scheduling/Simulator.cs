@@ -83,6 +83,9 @@ internal sealed class Simulator : INodeSimulator
             throw new SimulationViolationException($"the simulation has failed: {_failure.Message}");
     }
 
+    /// <summary>Sets the wall clocks of all machines forward, or back for a negative time.</summary>
+    public void JumpWallClock(TimeSpan time) => _clock.Jump((long)time.TotalMilliseconds);
+
     public void KeepAlive(object item) => _kept.Add(item);
 
     public Channel<T> Adopt<T>(Channel<T> channel) => new EventChannel<T>(channel);

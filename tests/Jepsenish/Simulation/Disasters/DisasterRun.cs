@@ -12,7 +12,10 @@ internal sealed class DisasterRun : IWholeRun
     private static readonly string[] Tenants = ["default", "single", "spread"];
 
     // A recovery has the most variants.
-    private static readonly Step[] Choices = [.. Enum.GetValues<Step>(), Step.Recover, Step.Recover, Step.Rollback, Step.Return];
+    private static readonly Step[] Choices =
+        [.. Enum.GetValues<Step>().Where(step => step <= Step.Return), Step.Recover, Step.Recover, Step.Rollback, Step.Return];
+
+    private static readonly Step[] Recoveries = [Step.Recover, Step.RecoverEarlier, Step.Abandon, Step.Abandon];
 
     private readonly Simulator _simulator;
     private readonly Findings _findings;
@@ -52,8 +55,30 @@ internal sealed class DisasterRun : IWholeRun
         await CheckAsync(callers);
         for (var i = 0; i < DrawnSteps; i++)
             await TakeAsync(_plan.Pick(Choices), callers);
+        if (_plan.OneIn(2))
+            await TakeLivesAsync(callers);
+        // Each later disaster would need a floor too.
+        if (_plan.OneIn(4))
+            await TakeAsync(Step.RecoverAhead, callers);
         await _site.SwitchOffAsync(_ => true);
         await _site.EndAsync(kills: true);
+        if (!_plan.OneIn(4))
+            return;
+        Steps.Add(Step.Overflow);
+        _findings.Begin($"{Step.Overflow}");
+        await new Overflow(_simulator, Trace, _plan).RunAsync();
+    }
+
+    /// <summary>Recovers the cluster a few times. Each of its lives writes to the archive, which is restored in the end.</summary>
+    private async Task TakeLivesAsync(Callers callers)
+    {
+        for (var left = _plan.Next(1, 3); left > 0; left--)
+        {
+            await _procedures.ArchiveAsync();
+            await TakeAsync(_plan.Pick(Recoveries), callers);
+        }
+
+        await TakeAsync(Step.RestoreNewest, callers);
     }
 
     private async Task TakeAsync(Step step, Callers callers)

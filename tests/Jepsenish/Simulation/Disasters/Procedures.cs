@@ -4,6 +4,7 @@ using RaftKv.Engine.Io;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Settings;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Harness.Scheduling;
 using RaftKv.Tests.Jepsenish.Simulation.Whole;
@@ -31,7 +32,7 @@ internal sealed class Procedures(Simulator simulator, RunTrace trace, Site site,
         Step.PutBack when _copies is [] => Step.Restart,
         Step.RecoverEarlier when _losses is [] => Step.LoseNode,
         Step.LoseNode or Step.Recover when site.Nodes.Count < 3 => Step.Grow,
-        Step.LoseNode or Step.Restart when !site.IsComplete => Step.Grow,
+        Step.LoseNode or Step.Restart or Step.RecoverAhead when !site.IsComplete => Step.Grow,
         Step.Return when site.HasLoneFounder => Step.Grow,
         Step.Return when FindReturnable() is [] =>
             site.Nodes.Count < 4 ? Step.Grow : plan.Pick([Step.Restore, Step.Rebuild, Step.Recover, Step.PutBack]),
@@ -51,6 +52,9 @@ internal sealed class Procedures(Simulator simulator, RunTrace trace, Site site,
         Step.RecoverEarlier => RecoverEarlierAsync(),
         Step.Restore => RestoreAsync(),
         Step.Rebuild => RebuildAsync(),
+        Step.Abandon => AbandonAsync(),
+        Step.RestoreNewest => RestoreNewestAsync(),
+        Step.RecoverAhead => RecoverAheadAsync(),
         _ => site.ReturnAsync(PickRecent(FindReturnable())),
     };
 
@@ -59,6 +63,13 @@ internal sealed class Procedures(Simulator simulator, RunTrace trace, Site site,
         await site.FoundAsync();
         await site.AnyNode.Tenants.CreateAsync(tenants[1].Name);
         await site.AnyNode.Tenants.CreateAsync(tenants[2].Name, new() { Partitions = plan.Next(2, 5) });
+    }
+
+    /// <summary>Adds a backup to the archive that the lives of the present cluster share. Returns that archive and the backup's time.</summary>
+    public async Task<(string Place, DateTimeOffset Time)> ArchiveAsync()
+    {
+        var place = $"s3://bucket/archive-{(await site.AnyNode.Parts.Backups.OpenAsync(default)).Cluster}";
+        return (place, (await site.AnyNode.BackupAsync(place)).Time);
     }
 
     /// <summary>Waits until each running replica has all writes so far. A recovery must keep these, or warn of their loss.</summary>
@@ -197,6 +208,70 @@ internal sealed class Procedures(Simulator simulator, RunTrace trace, Site site,
             await site.AnyNode.RestoreAsync(backup.Item).WithPatience();
     }
 
+    private async Task RestoreNewestAsync()
+    {
+        var began = Now;
+        var (place, time) = await ArchiveAsync();
+        var backup = Capture(place, began);
+        await LoseClusterAsync();
+        foreach (var (tenant, moments) in backup.Moments)
+            tenant.ReturnTo(moments);
+        await site.FoundAsync();
+        try
+        {
+            var restored = await site.AnyNode.RestoreAsync(place).WithPatience();
+            Assert.True(restored.Time == time, $"the restore has silently taken the backup of {restored.Time:O}, and the last one is of {time:O}");
+        }
+        catch (RestoreException e) when (e.Message.Contains($"'{TimeText.Exact(time)}'", StringComparison.Ordinal))
+        {
+            trace.Add($"operator: chooses a branch: {e.Message}");
+            await site.AnyNode.RestoreAsync(place, new() { At = time }).WithPatience();
+        }
+    }
+
+    /// <summary>No caller reaches the abandoned life, so none has seen its tokens.</summary>
+    private async Task AbandonAsync()
+    {
+        await LoseClusterAsync();
+        await site.SwitchOffAsync(_ => true);
+        var (loss, error) = (_losses[^1], TimeSpan.FromDays(plan.Pick([365, 2, 0, -2])));
+        trace.Add($"fault: the clocks are wrong by {error.Days} days");
+        simulator.JumpWallClock(error);
+        var survivor = site.Copy(plan.Pick(loss.Item));
+        var recovery = SurvivorRecovery.Open(survivor.Options.DataDirectory, survivor.Options, survivor.Disk);
+        recovery.RevisionFloor = 0;
+        await recovery.RunAsync(acceptsLoss: true).WithPatience();
+        await site.StartAsync([survivor]);
+        await survivor.Node.FirstReady.WithPatience();
+        await ArchiveAsync();
+        await site.EndAsync(kills: true);
+        simulator.JumpWallClock(-error);
+        await RecoverAsync(loss, plan.Pick(loss.Item));
+    }
+
+    /// <summary>The copy is older than the last tokens. The operator gives a floor only if the recovery asks for one.</summary>
+    private async Task RecoverAheadAsync()
+    {
+        await site.SwitchOffAsync(_ => true);
+        var (nodes, error) = (await site.EndAsync(kills: false), TimeSpan.FromDays(plan.Pick([1, 365, 300 * 365])));
+        trace.Add($"fault: the clocks are ahead by {error.Days} days");
+        simulator.JumpWallClock(error);
+        await site.StartAsync(nodes);
+        await Task.WhenAll(nodes.Select(node => node.Node.FirstReady)).WithPatience();
+        foreach (var tenant in tenants)
+            await site.AnyNode.Tenants.Open(tenant.Name).PutAsync("clock", "");
+        await AwaitReplicasAsync();
+        await site.EndAsync(kills: false);
+        simulator.JumpWallClock(-error);
+        var copies = Capture(nodes.ConvertAll(node => site.Copy(node)), _replicatedAt);
+        await site.StartAsync(nodes);
+        await Task.WhenAll(nodes.Select(node => node.Node.FirstReady)).WithPatience();
+        site.IsOpen = true;
+        await SleepAsync(500, 2_000);
+        await LoseClusterAsync();
+        await RecoverAsync(copies, plan.Pick(copies.Item));
+    }
+
     private async Task RebuildAsync()
     {
         await LoseClusterAsync();
@@ -271,6 +346,8 @@ internal sealed class Procedures(Simulator simulator, RunTrace trace, Site site,
             inconsistent.UnionWith(report.Inconsistent);
             trace.Add($"operator: recovers {machine.Name}; incomplete: {string.Join(' ', incomplete)}; "
                 + $"inconsistent: {string.Join(' ', inconsistent)}");
+            if (report.RevisionLead > TimeSpan.Zero)
+                recovery.RevisionFloor = tenants.Max(tenant => tenant.Fences.Highest);
             await recovery.CarryOutAsync(report, acceptsLoss: true, default).WithPatience();
         }
     }

@@ -33,4 +33,16 @@ internal enum Step
 
     /// <summary>Machines of a lost cluster are switched on, and stay on during the next steps.</summary>
     Return,
+
+    /// <summary>The cluster is lost. A node is recovered under a wrong clock, and writes to the archive. Then the recovery is repeated.</summary>
+    Abandon,
+
+    /// <summary>The cluster is lost, and a new one is restored from the archive of all its lives, without a time.</summary>
+    RestoreNewest,
+
+    /// <summary>The cluster runs once under a clock that is ahead. Later it is lost, and a copy is recovered.</summary>
+    RecoverAhead,
+
+    /// <summary>Another cluster, whose data exceeds one node, is lost and restored.</summary>
+    Overflow,
 }

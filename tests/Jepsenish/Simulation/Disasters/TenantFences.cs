@@ -17,6 +17,9 @@ internal sealed class TenantFences(string name, Findings findings)
     /// <summary>The locks of <see cref="HoldAsync"/> that must still be held. All others must have ended.</summary>
     public List<LockToken> Holders { get; } = [];
 
+    /// <summary>The highest token or revision so far.</summary>
+    public ulong Highest => _given.Select(given => given.Number).Concat(_granted.Select(token => token.FencingToken)).DefaultIfEmpty().Max();
+
     public async Task TakeRevisionAsync(Tenant tenant, int slot)
     {
         var key = $"key{slot}";
