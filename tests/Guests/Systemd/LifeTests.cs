@@ -136,13 +136,14 @@ public sealed class LifeTests : IDisposable
         await _cluster.EachAsync(machine => StopAndMoveAsideAsync(machine, "before-copy"));
         await N1.RunAsync(ForSystemd(Manual.Span("worst-day.md", "cp -a data/n1-copy")));
         _cluster.Keys = keysOfCopy;
-        await RecoverAndStartAsync();
+        // The archive has the later backups of the first recovery.
+        await RecoverAndStartAsync(" --accept-loss");
     }
 
-    private async Task RecoverAndStartAsync()
+    private async Task RecoverAndStartAsync(string flags = "")
     {
         Assert.Equal(1, (await N1.TryAsync(ForSystemd("raftkv recover --data data/n1"))).ExitCode);
-        await N1.RunAsync(WorstDay("--only-survivor"));
+        await N1.RunAsync(WorstDay("--only-survivor").Replace("/backups", "/mnt/backup", StringComparison.Ordinal) + flags);
         await StartAsync(N1);
         await N1.AwaitReadyAsync();
         await _cluster.CheckAndWriteAsync(N1);
