@@ -130,7 +130,9 @@ internal static class FullHeapApplication
                 }
             }
         });
-        release.Join();
+        // A thread's first wait allocates, and the heap can be full already.
+        while (release.IsAlive)
+            Thread.Yield();
         Assert.IsType<OutOfMemoryException>(Assert.Throws<AggregateException>(failing.Wait).InnerException);
 
         void AwaitFullHeap()
