@@ -44,6 +44,8 @@ internal sealed partial class OtherClusters(BackupDirectory first, ArchiveOption
         var life = backup.Life;
         var ended = moments.Where(m => life.DescendsFrom(m.Life.Id)).GroupBy(m => m.Life.Id).SelectMany(other =>
             other.All(life.Continues) ? other
+            // The former members can write at longer intervals than this node.
+            : other.Any(m => m.Header.Time > life.RecoveredAt && !IsOld([m])) ? []
             : other.GroupBy(m => m.First.Path).Where(chain => IsQuiet && (chain.All(life.Continues) || IsOld(chain))).SelectMany(chain => chain));
         return [.. ended, .. moments.Where(m => m.Life.Id == life.Id)];
     }

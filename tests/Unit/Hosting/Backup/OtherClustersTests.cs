@@ -67,6 +67,22 @@ public sealed class OtherClustersTests
     }
 
     [Fact]
+    public async Task A_recovered_copy_keeps_the_files_of_a_parent_that_writes_seldom()
+    {
+        var production = new ArchivingNodes(_clock, _places, ArchiveBucket.Url);
+        await production.RunAsync(3, production.Start("n1"));
+        var copy = new ArchivingNodes(_clock, _places, ArchiveBucket.Url) { Life = Recover() };
+        copy.Options = copy.Options with { Keep = TimeSpan.FromHours(1) };
+        _clock.Advance(TimeSpan.FromHours(2));
+        await production.RunAsync(1, production.Start("n1"));
+        var keeper = copy.Start("n1");
+        await copy.RunAsync(1, keeper);
+        _clock.Advance(TimeSpan.FromHours(3));
+        await copy.RunAsync(1, keeper);
+        Assert.Equal("n1:1 n1:2 n1:3", await copy.DescribeChainsAsync());
+    }
+
+    [Fact]
     public async Task A_life_keeps_the_files_of_its_sibling()
     {
         var abandoned = new ArchivingNodes(_clock, _places, ArchiveBucket.Url) { Life = Recover() };
