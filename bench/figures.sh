@@ -39,7 +39,10 @@ part_pipeline() { bench pipeline --server "$server" --rounds 3 --seconds 0.3; }
 part_transactions() { bash bench/transactions.sh --seconds 1 && bash bench/locks.sh --seconds 1; }
 part_watch() { bench watch --nodes 3 && bench watch --nodes 3 --watchers 1000; }
 part_start() { bench start "$out/service/service" --seconds 1,10 --rounds 1; }
-part_backup() { bench backup --megabytes 256 --server "$server" && bench cuts && bench restore --server "$server" --mebibytes 256; }
+part_backup() {
+  bench backup --megabytes 256 && bench cuts && bench restore --server "$server" && bench restore --server "$server" --delays 2/5 \
+    && bench restore --server "$server" --beside 2000
+}
 
 part_restart() {
     bench restart --server "$server" --rounds 3 --reload &&

@@ -28,11 +28,7 @@ public static class BackupCommand
         {
             Description = "URL of an object store, with the variables of raftkv; compares its backup and restore with a directory, without writers",
         };
-        var server = new Option<FileInfo>("--server")
-        {
-            Description = "the host raftkv; also restores the backup into three empty servers, and compares the rates",
-        };
-        var command = new Command("backup", "measure a backup under load, and its effect on clients") { size, writers, rate, port, beside, server };
+        var command = new Command("backup", "measure a backup under load, and its effect on clients") { size, writers, rate, port, beside };
         command.SetAction(async (parsed, cancellation) =>
         {
             var directory = Directory.CreateTempSubdirectory("raftkv-backup-").FullName;
@@ -54,24 +50,9 @@ public static class BackupCommand
                 var backups = Path.Combine(directory, "backups");
                 if (parsed.GetValue(beside) is [_, ..] urls)
                     await StoreComparison.RunAsync(cluster[0], "saved", parsed.GetValue(size), [backups, .. urls], cancellation);
-                else if (parsed.GetValue(server) is { } program)
-                    await CompareAsync(program.FullName);
                 else
-                    await BackUpAsync(TimeSpan.FromSeconds(10));
+                    await MeasureAsync(cluster, backups, parsed.GetValue(writers), parsed.GetValue(rate) * 1_000_000L);
                 return 0;
-
-                Task<BackupResult> BackUpAsync(TimeSpan margin) =>
-                    MeasureAsync(cluster, backups, parsed.GetValue(writers), parsed.GetValue(rate) * 1_000_000L, margin);
-
-                async Task CompareAsync(string program)
-                {
-                    var results = new List<BackupResult>();
-                    for (var round = 0; round < RestoreComparison.Rounds; round++)
-                        results.Add(await BackUpAsync(TimeSpan.FromSeconds(1)));
-                    await Task.WhenAll(cluster.Select(n => n.StopAsync()));
-                    var backupRate = Median.Of(results.Select(r => MegabytesOf(r) / r.Duration.TotalSeconds));
-                    await RestoreComparison.RunAsync(program, backups, MegabytesOf(results[^1]), backupRate, cancellation);
-                }
             }
             finally
             {
@@ -99,11 +80,10 @@ public static class BackupCommand
             cancellation)));
     }
 
-    private static double MegabytesOf(BackupResult backup) => backup.Keys * (double)ValueBytes / 1e6;
-
-    /// <summary>Makes one backup. The writers also run for <paramref name="margin"/> before and after it.</summary>
-    private static async Task<BackupResult> MeasureAsync(List<RaftKvNode> cluster, string directory, int writers, long rate, TimeSpan margin)
+    /// <summary>Makes one backup. The writers also run for ten seconds before and after it.</summary>
+    private static async Task MeasureAsync(List<RaftKvNode> cluster, string directory, int writers, long rate)
     {
+        var margin = TimeSpan.FromSeconds(10);
         using var stop = new CancellationTokenSource();
         var writes = new List<(long Began, long Ended)>[writers];
         var all = Enumerable.Range(0, writers)
@@ -119,13 +99,12 @@ public static class BackupCommand
         foreach (var write in writes.SelectMany(w => w))
             (write.Began < ended && write.Ended > began ? during : others).Record(
                 (long)Stopwatch.GetElapsedTime(write.Began, write.Ended).TotalNanoseconds);
-        var data = MegabytesOf(result);
+        var data = result.Keys * (double)ValueBytes / 1e6;
         Console.WriteLine(string.Create(CultureInfo.InvariantCulture,
             $"{result.Keys} keys, {data:F0} MB of values in {result.Duration.TotalSeconds:F1} s: {data / result.Duration.TotalSeconds:F0} MB/s; "
             + $"file {result.Length / 1e6:F0} MB, writes waited {result.Pause.TotalMilliseconds:F1} ms"));
         Show("writes during the backup", during);
         Show("other writes", others);
-        return result;
     }
 
     private static async Task WriteAsync(Tenant tenant, int writer, List<(long Began, long Ended)> writes, CancellationToken stop)

@@ -55,6 +55,12 @@ internal abstract class DelayedCluster : IDisposable
     /// <exception cref="HttpRequestException">The node does not serve requests.</exception>
     public abstract Task<ReplicaState> StateAsync(int node, CancellationToken cancellation);
 
+    /// <summary>Returns the port of a node's HTTP API.</summary>
+    public int HttpPort(int node) => _ports[(2 * Size) + node];
+
+    /// <summary>Returns the port of a node's Redis protocol.</summary>
+    public int RespPort(int node) => _ports[(3 * Size) + node];
+
     /// <summary>Sends SIGKILL, without waiting for the end of the process.</summary>
     public void BeginKill(int node) => _running[node].Send(ProcessSignal.Kill);
 
@@ -117,10 +123,6 @@ internal abstract class DelayedCluster : IDisposable
     protected int ProxyPort(int node) => _ports[node];
 
     protected int PeerPort(int node) => _ports[Size + node];
-
-    protected int HttpPort(int node) => _ports[(2 * Size) + node];
-
-    protected int RespPort(int node) => _ports[(3 * Size) + node];
 
     protected Uri UriOf(int node, string path) => new($"http://127.0.0.1:{HttpPort(node)}{path}");
 

@@ -2,51 +2,114 @@ using System.CommandLine;
 using System.Diagnostics;
 using System.Globalization;
 using System.Net;
-using System.Security.Cryptography;
-using System.Text;
-using System.Text.Json;
+using RaftKv.Bench.Delay;
+using RaftKv.Bench.Disks;
 using RaftKv.Bench.Load;
 using RaftKv.Bench.Processes;
-using RaftKv.Consensus.Tenants;
-using RaftKv.Engine.Buffers;
-using RaftKv.Engine.State.Encoding;
-using RaftKv.Engine.Store;
-using RaftKv.Hosting.Backup;
 
 namespace RaftKv.Bench.Restore;
 
-/// <summary>Command <c>restore</c>: measures the rate of a restore, and how much it delays the requests of another tenant.</summary>
+/// <summary>Command <c>restore</c>: measures the rate of a restore into three empty servers, and how much it delays another tenant.</summary>
 public static class RestoreCommand
 {
-    private const int ValueBytes = 1_000, Partitions = 4;
-
     /// <summary>Creates the command.</summary>
     public static Command Create()
     {
-        var server = new Option<FileInfo>("--server") { Description = "the host raftkv", Required = true };
-        var size = new Option<int>("--mebibytes") { Description = "keys and values in the backup", DefaultValueFactory = _ => 1_024 };
-        var rate = new Option<double>("--rate") { Description = "requests a second of the other tenant", DefaultValueFactory = _ => 2_000 };
-        var limit = new Option<string>("--limit") { Description = "--rate of the restore, such as 10MB; none without it" };
+        var servers = new Option<FileInfo[]>("--server") { Description = "the host raftkv; repeat it to compare hosts in turns", Required = true };
+        servers.AcceptExistingOnly();
+        var size = new Option<int>("--mebibytes") { Description = "keys and values in the backup", DefaultValueFactory = _ => 512 };
+        var valueBytes = new Option<int>("--size") { Description = "bytes of a value", DefaultValueFactory = _ => 1_000 };
+        var rounds = new Option<int>("--rounds") { Description = "restores by each host", DefaultValueFactory = _ => 3 };
+        var delays = new Option<string>("--delays") { Description = "round trip/sync in milliseconds, such as 2/5; none without it" };
+        var beside = new Option<double>("--beside") { Description = "restores with --tenant, beside so many requests a second of another tenant" };
         var command = new Command("restore", "measure the rate of a restore on three nodes, and its effect on another tenant")
         {
-            server, size, rate, limit,
+            servers, size, valueBytes, rounds, delays, beside,
         };
+        command.Validators.Add(result =>
+        {
+            var text = result.GetValue(delays);
+            if (text is not null && (Delays.Parse(text) is null ? "--delays must look like 2/5" : DataDisk.FindObstacle("--delays")) is { } problem)
+                result.AddError(problem);
+        });
         command.SetAction(async (parsed, cancellation) =>
         {
-            var directory = Directory.CreateTempSubdirectory("raftkv-restore-").FullName;
-            var program = parsed.GetValue(server)!.FullName;
-            var nodes = RaftKvServer.Cluster(program, 3, directory, "");
+            var slow = parsed.GetValue(delays) is { } text ? Delays.Parse(text) : null;
+            var directory = await DataDisk.CreateDirectoryAsync("raftkv-restore-", slow is null ? null : 0, cancellation);
             try
             {
-                foreach (var node in nodes)
-                    node.Process.Start();
-                while (!await nodes[0].IsReadyAsync(cancellation))
-                    await Task.Delay(100, cancellation);
-                var file = Path.Combine(directory, "backup.raftkv");
-                var bytes = await WriteBackupAsync(file, parsed.GetValue(size) * (1L << 20), cancellation);
-                await MeasureAsync(program, parsed.GetValue(limit) is { } most ? ["--rate", most] : [], nodes[0], file, bytes, parsed.GetValue(rate),
-                    cancellation);
+                var backups = Directory.CreateDirectory(Path.Combine(directory, "backups")).FullName;
+                var bytes = await SampleBackup.WriteAsync(
+                    Path.Combine(backups, "sample.raftkv"), parsed.GetValue(size) * (1L << 20), parsed.GetValue(valueBytes), cancellation);
+                var run = new Run(directory, backups, bytes / 1e6, slow, parsed.GetValue(beside), cancellation);
+                await CompareAsync(run, [.. parsed.GetValue(servers)!.Select(file => file.FullName)], Math.Max(1, parsed.GetValue(rounds)));
                 return 0;
+            }
+            finally
+            {
+                Directory.Delete(directory, recursive: true);
+            }
+        });
+        return command;
+    }
+
+    private static async Task CompareAsync(Run run, List<string> programs, int rounds)
+    {
+        var results = programs.ConvertAll(_ => new List<Result>());
+        for (var round = 0; round < rounds; round++)
+        {
+            foreach (var host in round % 2 == 0 ? programs.Index() : programs.Index().Reverse())
+            {
+                results[host.Index].Add(await run.MeasureAsync(host.Item));
+                Print($"round {round + 1}, host {host.Index + 1}", results[host.Index][^1], "F1");
+            }
+        }
+
+        foreach (var (index, own) in results.Index())
+        {
+            Print($"median of host {index + 1} (MB/s and ms)", MedianOf(own), "F1");
+            if (index > 0)
+                Print($"median of host {index + 1} / host 1", MedianOf([.. own.Zip(results[0], (ours, first) => ours / first)]), "F2");
+        }
+
+        static Result MedianOf(List<Result> all) => new(
+            Median.Of(all.Select(r => r.Rate)), Median.Of(all.Select(r => r.P99Alone)), Median.Of(all.Select(r => r.P99Beside)));
+
+        void Print(string label, Result result, string format) => Console.WriteLine(string.Format(CultureInfo.InvariantCulture,
+            $"{label}: rate {{0:{format}}}" + (run.OtherRate == 0 ? "" : $", other tenant's p99 alone {{1:{format}}} and beside it {{2:{format}}}"),
+            result.Rate, result.P99Alone, result.P99Beside));
+    }
+
+    /// <summary>Megabytes a second, and the other tenant's milliseconds.</summary>
+    private readonly record struct Result(double Rate, double P99Alone, double P99Beside)
+    {
+        public static Result operator /(Result a, Result b) => new(a.Rate / b.Rate, a.P99Alone / b.P99Alone, a.P99Beside / b.P99Beside);
+    }
+
+    private sealed record Run(string Root, string Backups, double Megabytes, Delays? Delays, double OtherRate, CancellationToken Cancellation)
+    {
+        public Task<Result> MeasureAsync(string program) => Delays is null ? MeasureOnLoopbackAsync(program) : MeasureDelayedAsync(program, Delays);
+
+        private async Task<Result> MeasureDelayedAsync(string program, Delays delays)
+        {
+            using var cluster = new DelayedRaftKv(program, Root, delays);
+            foreach (var node in DelayedCluster.Nodes)
+                cluster.Start(node);
+            await cluster.SettleAsync(Cancellation);
+            return await RestoreAsync(program, cluster.HttpPort(0), cluster.RespPort(0));
+        }
+
+        private async Task<Result> MeasureOnLoopbackAsync(string program)
+        {
+            var directory = Directory.CreateDirectory(Path.Combine(Root, "nodes")).FullName;
+            var nodes = RaftKvServer.Cluster(program, 3, directory);
+            var processes = nodes.Select(node => node.Process).ToList();
+            try
+            {
+                processes.ForEach(process => process.Start());
+                foreach (var node in nodes)
+                    await ServerProcess.UntilAsync($"{node.Id} is ready", () => node.IsReadyAsync(Cancellation), processes, Cancellation);
+                return await RestoreAsync(program, nodes[0].HttpPort, nodes[0].RespPort);
             }
             finally
             {
@@ -54,78 +117,36 @@ public static class RestoreCommand
                     node.Dispose();
                 Directory.Delete(directory, recursive: true);
             }
-        });
-        return command;
-    }
-
-    private static async Task MeasureAsync(
-        string program, string[] arguments, RaftKvServer node, string file, long bytes, double rate, CancellationToken cancellation)
-    {
-        var load = new LoadOptions
-        {
-            EndPoints = [new DnsEndPoint("127.0.0.1", node.RespPort)], Clients = 50, Mix = Mix.Mixed, Keys = 10_000, Rate = rate,
-            Duration = TimeSpan.FromSeconds(10),
-        };
-        await LoadRun.RunAsync(load, cancellation);
-        var alone = await LoadRun.RunAsync(load, cancellation);
-        var began = Stopwatch.GetTimestamp();
-        using var restore = Process.Start(
-            program, ["restore", file, "--tenant", "orders", "--endpoint", $"127.0.0.1:{node.HttpPort}", .. arguments]);
-        var duration = restore.WaitForExitAsync(cancellation).ContinueWith(_ => Stopwatch.GetElapsedTime(began), TaskScheduler.Default);
-        var beside = new List<LoadResult>();
-        while (!duration.IsCompleted)
-            beside.Add(await LoadRun.RunAsync(load with { Duration = TimeSpan.FromSeconds(3) }, cancellation));
-        var seconds = (await duration).TotalSeconds;
-        Console.WriteLine(string.Create(CultureInfo.InvariantCulture,
-            $"exit code {restore.ExitCode}  {bytes / 1e6:F0} MB in {seconds:F1} s  {bytes / 1e6 / seconds:F0} MB/s"));
-        Console.WriteLine(string.Create(CultureInfo.InvariantCulture,
-            $"other tenant  p50 {alone.P50:F2} -> {Median.Of([.. beside.Select(b => b.P50)]):F2} ms  p99 {alone.P99:F2} -> "
-            + $"{Median.Of([.. beside.Select(b => b.P99)]):F2} ms (worst {beside.Max(b => b.P99):F2})  errors {beside.Sum(b => b.Errors)}"));
-    }
-
-    /// <summary>Writes a backup of tenant orders with random values, which cannot be compressed. Returns the bytes of keys and values.</summary>
-    private static async Task<long> WriteBackupAsync(string file, long size, CancellationToken cancellation)
-    {
-        var record = new TenantRecord
-        {
-            Id = 1, InitialPartitionCount = Partitions,
-            Partitions = [.. Enumerable.Range(1, Partitions).Select(i => new TenantPartition((uint)i, 1))],
-        };
-        var time = DateTimeOffset.UtcNow;
-        var tenant = new BackupTenant
-        {
-            Name = "orders",
-            Record = JsonSerializer.Deserialize<JsonElement>(record.Write()),
-            Partitions = [.. record.Partitions.Select(p => new BackupPartition { Number = p.Number, LogTime = time.ToUnixTimeMilliseconds() })],
-        };
-        var header = new BackupHeader { Id = Guid.NewGuid(), Cluster = "0", Time = time, Needs = 2, ExpectedBytes = size };
-        await using var stream = File.Create(file);
-        using var writer = await BackupWriter.BeginAsync(stream, header, [tenant], null, cancellation);
-        using var page = new PooledBuffer();
-        var (value, written) = (new byte[ValueBytes], 0L);
-        foreach (var partition in tenant.Partitions)
-        {
-            for (var i = 0; written < size / Partitions * partition.Number; i++)
-            {
-                var key = Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{partition.Number}:{i:D10}"));
-                RandomNumberGenerator.Fill(value);
-                page.WriteBytes(key);
-                page.WriteByte(1);
-                new RecordHeader(1, 0).Write(page.GetSpan(RecordHeader.Size));
-                page.Advance(RecordHeader.Size);
-                page.WriteBytes(value);
-                written += key.Length + value.Length;
-                if (page.Length < 1 << 20)
-                    continue;
-                await writer.WriteAsync(partition.Number, page.Memory, replaces: false, cancellation);
-                page.Clear();
-            }
-
-            await writer.WriteAsync(partition.Number, page.Memory, replaces: false, cancellation);
-            page.Clear();
         }
 
-        await writer.CompleteAsync(cancellation);
-        return written;
+        /// <summary>The time includes the start of the command.</summary>
+        private async Task<Result> RestoreAsync(string program, int httpPort, int respPort)
+        {
+            var load = new LoadOptions
+            {
+                EndPoints = [new DnsEndPoint("127.0.0.1", respPort)], Clients = 50, Mix = Mix.Mixed, Keys = 10_000, Rate = OtherRate,
+                Duration = TimeSpan.FromSeconds(3),
+            };
+            List<double> alone = [], beside = [];
+            // The first two loads warm the servers up.
+            while (OtherRate > 0 && alone.Count < 3)
+                alone.Add((await LoadRun.RunAsync(load, Cancellation)).P99);
+            var duration = TimeAsync();
+            while (OtherRate > 0 && !duration.IsCompleted)
+            {
+                var result = await LoadRun.RunAsync(load, Cancellation);
+                beside.Add(result.Errors == 0 ? result.P99 : throw new InvalidOperationException($"the other tenant had {result.Errors} errors"));
+            }
+
+            return new(Megabytes / (await duration).TotalSeconds, alone.LastOrDefault(), beside.Count == 0 ? 0 : Median.Of(beside));
+
+            async Task<TimeSpan> TimeAsync()
+            {
+                var began = Stopwatch.GetTimestamp();
+                string[] tenant = OtherRate > 0 ? ["--tenant", "orders"] : [];
+                await ProgramRun.OutputAsync(new(program, ["restore", Backups, "--endpoint", $"127.0.0.1:{httpPort}", .. tenant]), Cancellation);
+                return Stopwatch.GetElapsedTime(began);
+            }
+        }
     }
 }
