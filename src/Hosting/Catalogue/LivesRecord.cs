@@ -21,6 +21,9 @@ internal sealed record LivesRecord(IReadOnlyList<EndedLife> Lives) : CatalogueOb
 
     public LivesRecord WithLoss() => this with { Lives = [.. Lives.SkipLast(1), Lives[^1] with { LacksData = true }] };
 
+    public LivesRecord EndAt(long logTime) =>
+        this with { Lives = [.. Lives.SkipLast(1), Lives[^1] with { Until = DateTimeOffset.FromUnixTimeMilliseconds(logTime) }] };
+
     public LivesRecord With(EndedLife parent) => this with { Lives = [.. Lives.TakeLast(MaxLives - 1), parent] };
 }
 

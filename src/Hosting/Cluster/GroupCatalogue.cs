@@ -175,6 +175,9 @@ public sealed class GroupCatalogue
                 { Weight: > 0 } => throw new GroupChangeException($"Group {group} was not removed: another request has given it a weight again."),
                 _ when map.DefaultRoute.Group == group && map.Without(group).DefaultRoute != successor =>
                     throw new GroupChangeException($"Group {group} was not removed, because the default tenant's next group has changed meanwhile."),
+                // A rollback may have put the default tenant's keys there.
+                _ when map.Groups.FirstOrDefault(g => !_catalogue.Executor.IsGivenUp(g.Number))?.Number == group => throw new GroupChangeException(
+                    $"Group {group} was not removed, because the default tenant goes on there after the removal of its lost group."),
                 _ => map.Without(group),
             },
             cancellationToken).ConfigureAwait(false);
@@ -248,7 +251,8 @@ public sealed class GroupCatalogue
             .ToListAsync(cancellationToken).ConfigureAwait(false);
         if (held.Select(entry => TenantDatabase.TenantOf(entry.Name)).FirstOrDefault(name => name != TenantRecord.Default) is { } tenant)
             throw new GroupChangeException(
-                $"Group {group} was given up, so its partitions cannot move. First back up and then drop its tenants, such as {tenant}.");
+                $"Group {group} was given up, so its partitions cannot move. First back up its tenants, such as {tenant}, "
+                + "and then roll them back or drop them.");
         // A group that was given up before the upgrade has no mark. If its replicas were moving, its transactions and moves wait for one.
         if (_catalogue.Executor.FeatureLevel >= DataGroup.LossLevel && !_catalogue.Executor.IsLostForGood(group))
         {
@@ -271,7 +275,9 @@ public sealed class GroupCatalogue
             if ((await _tenants.Partitions.UsageOfAsync(database.Record, cancellationToken).ConfigureAwait(false)).Keys > 0)
                 throw new GroupChangeException($"The removal of group {group} would drop database {TenantDatabase.NumberOf(database.Name)} of "
                     + "the default tenant, which has keys in other groups. First back them up, and then delete them.");
-            if (!await _tenants.Records.TryRemoveAsync(database.Name, database, new CatalogueUpdate(), cancellationToken).ConfigureAwait(false))
+            var lastRestore = await _catalogue.CheckNotRestoredAsync(TenantRecord.Default, cancellationToken).ConfigureAwait(false);
+            var withoutRestore = new CatalogueUpdate().Require(CatalogueKeys.LastRestore, lastRestore);
+            if (!await _tenants.Records.TryRemoveAsync(database.Name, database, withoutRestore, cancellationToken).ConfigureAwait(false))
                 throw new GroupChangeException($"Group {group} was not removed, because one of its databases has changed. Repeat the request.");
         }
     }

@@ -54,7 +54,9 @@ internal sealed class PartitionMoves(Catalogue catalogue, GroupRequests requests
     public async Task<(int Partitions, int Transactions)> CountHeldAsync(uint group, CancellationToken cancellationToken)
     {
         var count = 0;
-        // Scan the moves first: the second scan finds the partition of a move that ends between the two.
+        // Scan the restores and moves first: the scan of the tenants finds the partition of one that ends in between.
+        foreach (var (restore, _) in await catalogue.ListRestoresAsync(ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false))
+            count += restore.Partitions.Count(p => p.Group == group);
         await foreach (var entry in catalogue.ListMovesAsync(cancellationToken).ConfigureAwait(false))
             count += entry.Record is var move
                 && (move.From == group || move.Targets.Any(t => t.Group == group) || move.Leftovers.Any(l => l.Group == group))
@@ -65,8 +67,6 @@ internal sealed class PartitionMoves(Catalogue catalogue, GroupRequests requests
         // The node that completes a drop asks the groups for their last revisions.
         await foreach (var entry in catalogue.ScanAsync(TenantChange.Prefix, TenantChange.Read, cancellationToken).ConfigureAwait(false))
             count += entry.Record is { IsDrop: true } change ? change.Partitions.Count(p => p.Group == group) : 0;
-        foreach (var (restore, _) in await catalogue.ListRestoresAsync(ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false))
-            count += restore.IsCommitted ? 0 : restore.Partitions.Count(p => p.Group == group);
         if (requests.IsGivenUp(group))
             return (count, 0);
         var transactions = await requests.SendAsync(new(group, 0), OperationKind.Read, ListTransactionsCommand.Encode, cancellationToken)

@@ -69,7 +69,7 @@ internal static partial class CommandLineRoot
             ImportCommand.Create(),
             KeyCommand.Create(),
             DoctorCommand.Create(),
-            GroupCommand.Create(),
+            GroupCommand.Create(GroupRestoreCommand.Create()),
             TenantCommand.Create(),
             TokenCommand.Create(),
             AuditCommand.Create(),

@@ -1,22 +1,28 @@
 using System.Diagnostics;
+using System.Text;
 using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Groups.Transactions;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.Io;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Batches;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Commands.Transactions;
+using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.State.Partitions;
 using RaftKv.Engine.State.Transactions;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
+using RaftKv.Hosting.Settings;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Hosting.Transactions;
+using RaftKv.Server.Cli;
 using RaftKv.Tests.Harness;
 using Xunit;
 using static RaftKv.Tests.Harness.Wait;
@@ -73,7 +79,6 @@ public sealed class LostGroupTests
         }
 
         await AssertRefusedAsync(directory, new() { Tenants = ["shop"], As = "rest" }, "the last backup with all its keys");
-        await AssertRefusedAsync(directory, new() { Tenants = ["shop"], At = before.Time, Replace = true }, "Then drop the tenant");
         var rest = await _node.RestoreAsync(directory, new() { Tenants = ["shop"], As = "rest", At = after.Time });
         Assert.Equal(listed["shop"].Keys, rest.Tenants[0].Keys);
         Assert.Contains("lacks the keys", rest.Notices[0], StringComparison.Ordinal);
@@ -82,6 +87,153 @@ public sealed class LostGroupTests
         Assert.True(await _node.Tenants.DescribeAsync("shop") is { Keys: 20, LostPartitions: 0 });
         await _node.Groups.RemoveAsync(2).WithPatience();
         Assert.Empty((await _node.BackupAsync(directory)).IncompleteTenants);
+    }
+
+    [Fact]
+    public async Task A_rollback_gives_lost_partitions_other_groups_and_the_tenant_keeps_its_id_tokens_and_quota()
+    {
+        await using var cluster = await StartAsync(lost: 2);
+        var shop = await CreateAsync("shop", 2, 3, 2);
+        await Task.WhenAll(Enumerable.Range(0, 19).Select(async i => await shop.PutAsync($"k{i}", "old")));
+        var (directory, id) = (cluster.DirectoryOf(0) + "-backups", (await Parts.Catalogue.GetTenantAsync("shop", default)).Record.Id);
+        await _node.BackupAsync(directory);
+        await Task.WhenAll(Enumerable.Range(0, 30).Select(async i => await shop.PutAsync($"k{i}", "new")));
+        var token = await _node.Tenants.CreateTokenAsync("shop");
+        await _node.Tenants.AlterAsync("shop", settings => settings with { MaxValueBytes = 10 });
+        await StopAsync(cluster);
+        var atLoss = RevisionClock.At(Ambient.Time.GetUtcNow().ToUnixTimeMilliseconds());
+        await GiveUpAsync(cluster);
+
+        await _node.RestoreAsync(directory, new() { Tenants = ["shop"], Replace = true });
+        Assert.True(await _node.Tenants.DescribeAsync("shop") is { Keys: 20, LostPartitions: 0, Groups: [not 2, 3, not 2] });
+        Assert.Equal(id, (await Parts.Catalogue.GetTenantAsync("shop", default)).Record.Id);
+        Assert.NotNull(await Parts.Tokens.FindTokenAsync(token, "shop", isLocal: false, default));
+        await Wait.UntilAsync(() => Enumerable.Range(0, 19).All(i => shop.Client.RouteOf(Encoding.UTF8.GetBytes($"k{i}")).Group != 2));
+        for (var i = 0; i < 19; i++)
+        {
+            Assert.True(await shop.GetAsync($"k{i}") is { Text: "old" } entry && entry.Revision > atLoss);
+            await Assert.ThrowsAsync<QuotaExceededException>(async () => await shop.PutAsync($"k{i}", new string('v', 11)));
+        }
+
+        await _node.Groups.RemoveAsync(2).WithPatience();
+        Assert.True(await _node.BackupAsync(directory) is { Keys: 20, IncompleteTenants: [] });
+    }
+
+    [Fact]
+    public async Task Each_tenant_gets_its_last_backup_with_all_keys()
+    {
+        await using var cluster = await StartAsync(lost: 2);
+        var directory = cluster.DirectoryOf(0) + "-backups";
+        foreach (var (name, group) in new[] { ("a", 2u), ("b", 2u), ("sound", 3u) })
+            await CreateAsync(name, group);
+        var whole = await _node.BackupAsync(directory);
+        await CreateAsync("new", 2);
+        var single = await _node.BackupAsync(directory, new() { Tenants = ["b"] });
+        await StopAsync(cluster);
+        await GiveUpAsync(cluster);
+        var after = await _node.BackupAsync(directory);
+
+        var backups = await BackupDirectory.OpenAsync(new BackupPlaces(new PhysicalFileSystem()).ForReading(directory), default);
+        var found = await new BackupChoice(backups, new() { Tenants = ["a", "b", "new", "sound"] }, "", "").FindLastWholeAsync(null, default);
+        Assert.Equal([(after.Time, "sound"), (single.Time, "b"), (whole.Time, "a")], found.Select(f => (f.Header.Time, f.Tenants.Single().Name)));
+    }
+
+    [Fact]
+    public async Task A_survivor_s_replica_of_a_lost_group_is_compared_with_the_last_backup_that_has_the_group()
+    {
+        await using var cluster = await StartAsync(lost: 2);
+        var directory = cluster.DirectoryOf(0) + "-backups";
+        await CreateAsync("shop", 2);
+        var whole = await _node.BackupAsync(directory);
+        await StopAsync(cluster);
+        await GiveUpAsync(cluster);
+        await _node.BackupAsync(directory);
+        var other = (_victim + 1) % 3;
+        await cluster.StopAsync(other);
+
+        // The node stands for one that has all groups, and has stopped in time for all but group 2.
+        var report = await SurvivorRecovery.Open(cluster.DirectoryOf(other)).InspectAsync(default);
+        var (meta, late) = (report.Held[0], report.Held[0].Time + 1000);
+        report = report with { Held = [meta, new(1, 1, 1, late), new(2, 1, 1, 1), new(3, 1, 1, late)], Lost = [], Missing = [] };
+        var line = Assert.Single((await ArchiveComparison.RunAsync(directory, "n", report, null, default)).Lines);
+        Assert.StartsWith($"n is behind the backups in group 2: the restore point '{TimeText.Exact(whole.Time)}'", line, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task The_keys_of_a_lost_partition_return_above_its_revisions_also_if_those_are_ahead_of_the_date()
+    {
+        var floor = RevisionClock.At(Ambient.Time.GetUtcNow().AddYears(1).ToUnixTimeMilliseconds());
+        await using var cluster = await StartAsync(lost: 2, floor: (long)floor);
+        var (shop, directory) = (await CreateAsync("shop", 2), cluster.DirectoryOf(0) + "-backups");
+        var before = await _node.BackupAsync(directory);
+        var seen = (await shop.PutAsync("k", "new")).Revision;
+        await StopAsync(cluster);
+        await GiveUpAsync(cluster);
+        await _node.RestoreAsync(directory, new() { Tenants = ["shop"], At = before.Time, Replace = true });
+        await Wait.UntilAsync(() => shop.Client.RouteOf("k"u8).Group != 2);
+        Assert.True(seen > floor && await shop.GetAsync("k") is { Text: "old" } entry && entry.Revision > seen);
+    }
+
+    /// <summary>Otherwise a transaction could change restored data and old data together.</summary>
+    [Fact]
+    public async Task A_lost_partition_returns_after_the_switch_of_the_others_also_if_another_node_ends_the_restore()
+    {
+        await using var cluster = await StartAsync(lost: 2);
+        var shop = await CreateAsync("shop", 2, 3);
+        await StopAsync(cluster);
+        await GiveUpAsync(cluster);
+        // A node has loaded an empty backup, and stops after its commit.
+        var note = new RestoreRecord(900, ["shop"], [new(900, 1), new(901, 3)]);
+        var (present, _) = await Parts.Catalogue.GetTenantAsync("shop", default);
+        note = note with { Replaced = [new(2, present.Partitions[0].Number, 900), new(3, present.Partitions[1].Number, 901)] };
+        var order = await Parts.Catalogue.TryWriteAsync(new CatalogueUpdate().Put(note.Key, note.Write()), default);
+        foreach (var twin in note.Partitions)
+        {
+            await WriteAsync(twin.Route, into => BeginImportCommand.Encode(into, BeginImportCommand.Backup, order, order, 0));
+            await WriteAsync(twin.Route, into => ActivateCommand.Encode(into, order, 1UL << 52, default, PartitionGuards.None));
+        }
+
+        var key = Enumerable.Range(0, 100).Select(i => Encoding.UTF8.GetBytes($"k{i}")).First(k => shop.Client.RouteOf(k).Group == 3);
+        await shop.PutAsync(key, "old"u8.ToArray());
+        await Parts.Catalogue.TryWriteAsync(new CatalogueUpdate().Put(note.Key, (note with { IsCommitted = true, Order = order }).Write()), default);
+        Assert.NotEqual(0, (await _node.Groups.DescribeAsync(1)).Partitions);
+        using var late = new TimeLimit(Patience);
+        await foreach (var _ in Parts.Catalogue.WatchAsync(CatalogueKeys.TenantPrefix, late.Token))
+        {
+            if ((await Parts.Catalogue.GetTenantAsync("shop", default)).Record.Partitions[0].Number == 900)
+                break;
+        }
+
+        Assert.Null(await shop.GetAsync(key));
+        Assert.Equal([1u, 3], (await _node.Tenants.DescribeAsync("shop")).Groups);
+    }
+
+    [Fact]
+    public async Task The_default_tenant_is_never_empty_if_it_is_rolled_back_before_the_removal_of_its_group()
+    {
+        await using var cluster = await StartAsync(lost: 1);
+        await _node.Groups.SetWeightAsync(1, DataGroup.MaxWeight);
+        var database = new Tenant(_node.Runtime, _node.Tenants.RoutesOfDatabase("default", 0, 1), CommandLimits.Default, Patience);
+        await database.PutAsync("k", "old");
+        await _node.DefaultTenant.PutAsync("k", "old");
+        var directory = cluster.DirectoryOf(0) + "-backups";
+        await _node.BackupAsync(directory);
+        await StopAsync(cluster);
+        var atLoss = RevisionClock.At(Ambient.Time.GetUtcNow().ToUnixTimeMilliseconds());
+        await GiveUpAsync(cluster);
+        Assert.Equal(2, (await _node.Tenants.DescribeAsync("default")).LostPartitions);
+
+        // An operator repeats the restore after an interruption.
+        await _node.RestoreAsync(directory, new() { Replace = true });
+        var report = await _node.RestoreAsync(directory, new() { Replace = true });
+        Assert.Equal(["The default tenant serves its keys when group 1 is removed."], report.Notices);
+        await Assert.ThrowsAsync<UnavailableException>(async () => await _node.DefaultTenant.PutAsync("k", "new"));
+        await Assert.ThrowsAsync<GroupChangeException>(() => _node.Groups.RemoveAsync(2).WithPatience());
+        await _node.Groups.RemoveAsync(1).WithPatience();
+        await Wait.UntilAsync(() => _node.DefaultKeys.RouteOfPartition(0).Group == 2);
+        Assert.True(await _node.DefaultTenant.GetAsync("k") is { Text: "old" } entry && entry.Revision > atLoss);
+        Assert.Equal("old", (await database.GetAsync("k"))?.Text);
+        Assert.True(await _node.BackupAsync(directory) is { Keys: 2, IncompleteTenants: [] });
     }
 
     [Theory]
@@ -188,7 +340,7 @@ public sealed class LostGroupTests
         await GiveUpAsync(cluster);
         var position = (await feed.ReadAsync(0, end.Token)).Position;
 
-        await AssertRefusedAsync(directory, new() { Replace = replaces }, "remove the group");
+        await AssertRefusedAsync(directory, new(), "which was given up");
         await _node.Groups.RemoveAsync(1).WithPatience();
         await Wait.UntilAsync(() => _node.DefaultKeys.RouteOfPartition(0).Group == 2 && client.Executor.DefaultRoute.Group == 2);
         await Assert.ThrowsAsync<GroupChangeException>(() => _node.Groups.RemoveAsync(2));
@@ -224,8 +376,7 @@ public sealed class LostGroupTests
         await StopAsync(cluster);
         await GiveUpAsync(cluster);
 
-        await AssertRefusedAsync(directory, new(), "remove the group");
-        await AssertRefusedAsync(directory, new() { Replace = true }, "remove the group");
+        await AssertRefusedAsync(directory, new(), "which was given up");
         Assert.True((await _node.Groups.DescribeAsync(2)).IsGivenUp);
         await _node.Groups.RemoveAsync(2).WithPatience();
         await Wait.UntilAsync(() => _node.Describe().Groups.All(g => g.Id != 2));
@@ -379,11 +530,12 @@ public sealed class LostGroupTests
         }
     }
 
-    private async Task<TestCluster> StartAsync(uint lost, bool isUpgraded = true)
+    private async Task<TestCluster> StartAsync(uint lost, bool isUpgraded = true, long floor = 0)
     {
         var cluster = new TestCluster(3, o =>
         {
             (o.Groups, o.ReplicationFactor, o.RequestTimeout, o.KeepsFirstLevel) = (3, 1, Patience / 2, !isUpgraded);
+            o.RevisionFloor = floor;
             o.ClientAddress = Ambient.Simulator is not null ? null : "127.0.0.1:0";
         });
         await cluster.StartAllAsync();

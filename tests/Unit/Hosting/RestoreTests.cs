@@ -1,7 +1,10 @@
+using System.Buffers.Binary;
+using System.Collections.Concurrent;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Placement;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Commands.Transfers;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.Store;
@@ -62,12 +65,12 @@ public sealed class RestoreTests : IDisposable
     [InlineData(true, 0, true)]
     [InlineData(true, long.MaxValue, false)]
     [InlineData(false, 0, false)]
-    public async Task A_restore_of_named_tenants_pauses_for_as_long_as_it_loads_and_compares_unless_it_has_a_rate(bool names, long rate, bool pauses)
+    public async Task A_restore_of_named_tenants_pauses_for_as_long_as_it_loads_unless_it_has_a_rate(bool names, long rate, bool pauses)
     {
         var slow = new SlowImports(_groups);
         await new ClusterRestore(slow, _tenants.Parts, TimeSpan.FromMinutes(2)).RunAsync(
             new MemoryStream(await CreateBackup().WriteAsync()), new() { Tenants = names ? ["orders"] : [], MaxBytesPerSecond = rate }, default);
-        Assert.Matches(pauses ? "^(Import pause )+(Digest pause )+$" : "^(Import )+(Digest )+$", slow.Steps);
+        Assert.Matches(pauses ? "^(Import pause )+$" : "^(Import )+$", slow.Steps);
     }
 
     /// <summary>The default tenant has one partition, which always exists.</summary>
@@ -140,14 +143,34 @@ public sealed class RestoreTests : IDisposable
     }
 
     [Fact]
-    public async Task The_progress_of_the_comparison_leaves_out_keys_that_expire_soon()
+    public async Task Several_parts_of_a_partition_are_under_way_and_those_that_overtake_one_are_sent_again()
     {
-        var (backup, reports) = (new MemoryBackup(), new List<RestoreProgress>());
+        const int Parts = 20;
+        var backup = new MemoryBackup();
         var tenant = backup.Add("default", null);
-        for (var i = 0; i < 20; i++)
-            backup.Put(tenant, $"k{i}", "v", timeToLive: i == 0 ? 0 : 90_000);
-        await RestoreAsync(backup, new RestoreOptions { Progress = new SynchronousProgress(reports.Add) });
-        Assert.Equal(99, reports.Last(report => report.Step == RestoreStep.Comparing).Percent);
+        for (var i = 0; i < Parts * ImportCommand.PartKeys; i++)
+            backup.Put(tenant, $"k{i}", "v", timeToLive: i % 2 * 1_000_000);
+        var (sent, overtaken) = (new ConcurrentQueue<ulong>(), new TaskCompletionSource());
+        var executor = new HeldUpExecutor(_groups)
+        {
+            Before = operation =>
+            {
+                if (CommandEnvelope.Kind(operation.Command.Span) != CommandKind.Import)
+                    return null;
+                var number = operation.Command.WritableSpan[(CommandEnvelope.Size + sizeof(uint) + sizeof(ulong))..];
+                var part = BinaryPrimitives.ReadUInt64LittleEndian(number);
+                sent.Enqueue(part);
+                // Part 1 waits for part 2. The higher number gets that one refused, whichever of them arrives first.
+                if (part == 2 && overtaken.TrySetResult())
+                    number[0] = Parts;
+                return part == 1 ? () => overtaken.Task : null;
+            },
+        };
+        var report = await new ClusterRestore(executor, _tenants.Parts, TimeSpan.FromMinutes(2)) { Patience = TimeSpan.Zero }
+            .RunAsync(new MemoryStream(await backup.WriteAsync(1_000)), new RestoreOptions(), default).WithPatience();
+        Assert.Equal(Parts * ImportCommand.PartKeys, (await _tenants.DescribeAsync("default")).Keys);
+        Assert.Equal([1, 2, 1], ((ulong[])[1, 2, Parts]).Select(part => sent.Count(part.Equals)));
+        Assert.Equal(Parts * ImportCommand.PartKeys, report.Tenants[0].Keys);
     }
 
     [Fact]
@@ -220,6 +243,25 @@ public sealed class RestoreTests : IDisposable
             await restore.RunAsync(new MemoryStream(await CreateBackup().WriteAsync()), new RestoreOptions(), default));
         Assert.Contains("differ from", refusal.Message, StringComparison.Ordinal);
         await AssertNothingLeftAsync();
+    }
+
+    /// <summary>The digest of the part is right, but the partition has one key less than the backup.</summary>
+    [Theory]
+    [InlineData(FeatureLevel.Released)]
+    [InlineData(FeatureLevel.Current)]
+    public async Task A_key_that_two_partitions_of_the_backup_have_ends_the_restore(int level)
+    {
+        using var groups = new SeparateGroups(Groups);
+        for (var group = 0u; group <= Groups; group++)
+            groups[group].FeatureLevel = level;
+        var tenants = DirectoryOf(groups);
+        var backup = new MemoryBackup();
+        var tenant = backup.Add("orders", RecordOf(2));
+        foreach (var partition in tenant.Partitions)
+            backup.Put(tenant with { Record = null, Partitions = [partition] }, "k", "v");
+        var refusal = await Assert.ThrowsAsync<RestoreException>(() => RestoreAsync(backup, null, groups, tenants));
+        Assert.Contains("differ from", refusal.Message, StringComparison.Ordinal);
+        await AssertNothingLeftAsync(groups, tenants);
     }
 
     /// <summary>A field is missing, added, or has another length, in the first or the last partition.</summary>

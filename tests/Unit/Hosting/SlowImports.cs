@@ -33,9 +33,9 @@ internal sealed class SlowImports(IOperationExecutor groups) : ClientClock, IOpe
 
     public void Submit(Operation operation)
     {
-        if (CommandEnvelope.Kind(operation.Command.Span) is (CommandKind.Import or CommandKind.Digest) and var kind)
+        if (CommandEnvelope.Kind(operation.Command.Span) is CommandKind.Import)
         {
-            _steps.Enqueue($"{kind} ");
+            _steps.Enqueue("Import ");
             Interlocked.Add(ref _now, Nanoseconds);
         }
 

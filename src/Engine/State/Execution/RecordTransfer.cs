@@ -40,6 +40,9 @@ internal sealed class RecordTransfer(IGroupState state, RecordWriter records, Co
         return false;
     }
 
+    /// <summary>Returns the number of a partition's records: its keys, and the elements of its large collections.</summary>
+    public long Count(uint partition) => state.Count(new(partition, Keyspace.User)) + state.Count(new(partition, Keyspace.Elements));
+
     /// <summary>Appends keys in the place of their records, which another thread reads.</summary>
     public static void WriteKeys(IReadOnlyList<RecordName> keys, PooledBuffer into)
     {

@@ -1,3 +1,4 @@
+using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Engine.Encryption;
 using RaftKv.Hosting.Settings;
@@ -35,18 +36,7 @@ internal sealed class BackupChoice(BackupDirectory directory, RestoreOptions wan
         all = await FindHistoryAsync(all, master, cancellationToken).ConfigureAwait(false);
         for (var earlier = FindMomentsUpToTime(all); ;)
         {
-            var moment = earlier[^1];
-            earlier.RemoveAt(earlier.Count - 1);
-            if (moment.Problem is { } problem)
-            {
-                throw new BackupChoiceException($"the backup from {TimeText.Of(moment.Header.Time)} cannot be restored: {problem}"
-                    + string.Concat(directory.Backups.Where(b => b.Header is null).TakeLast(3).Select(b => $"; {b.Problem}"))
-                    + (earlier.FindLast(m => m.Problem is null) is { } sound
-                        ? $"; the last sound one before it is {OptionFor(sound)}" : "; no earlier one can be restored either"));
-            }
-
-            if (wanted.At != moment.Header.Time && (FindUnreadable(moment) ?? FindGap(all)) is { } doubt)
-                throw new BackupChoiceException($"{doubt}; it may be the backup that you want; to do without it, use {OptionFor(moment)}");
+            var moment = TakeLast(earlier, all);
             var chosen = await ChosenBackup.OpenAsync(directory, moment, master, failure => AddAdvice(failure, earlier), cancellationToken)
                 .ConfigureAwait(false);
             if (!wanted.AcceptsLossOf(moment.Header) && chosen.FindIncomplete(wanted.Tenants) is { } incomplete)
@@ -69,6 +59,50 @@ internal sealed class BackupChoice(BackupDirectory directory, RestoreOptions wan
                         ? $"the last backup with it is {OptionFor(last)}" : $"it has {string.Join(", ", chosen.Tenants)}"));
             }
         }
+    }
+
+    /// <summary>
+    /// Finds for each wanted tenant the last moment up to the wanted time that has all its keys. A tenant is in no result if there is none,
+    /// or if a later backup of all tenants lacks it. Reads no records.
+    /// </summary>
+    /// <exception cref="BackupChoiceException">No backup has all keys of any tenant, or the fitting one cannot be restored.</exception>
+    /// <exception cref="InvalidDataException">A file is damaged or cannot be read, or its key is missing or wrong.</exception>
+    public async Task<List<(BackupHeader Header, List<BackupTenant> Tenants)>> FindLastWholeAsync(
+        MasterKey? master, CancellationToken cancellationToken)
+    {
+        var all = await FindHistoryAsync(FindMomentsOfCluster(), master, cancellationToken).ConfigureAwait(false);
+        var (found, left) = (new List<(BackupHeader, List<BackupTenant>)>(), wanted.Tenants.ToHashSet());
+        for (var earlier = FindMomentsUpToTime(all); left.Count > 0 && earlier.Count > 0;)
+        {
+            var moment = TakeLast(earlier, all);
+            var tenants = await directory.ReadTenantsAsync(moment, master, cancellationToken).ConfigureAwait(false);
+            var incomplete = ChosenBackup.IncompleteOf(tenants).ToHashSet();
+            var whole = ChosenBackup.NamesOf(tenants).Where(left.Contains).Except(incomplete).ToHashSet();
+            if (whole.Count > 0)
+                found.Add((moment.Header, [.. tenants.Where(t => whole.Contains(TenantDatabase.TenantOf(t.Name)))]));
+            left.RemoveWhere(name => moment.Header.IsPartial ? whole.Contains(name) : !incomplete.Contains(name));
+        }
+
+        return found.Count > 0 || left.Count == 0 ? found
+            : throw new BackupChoiceException($"{directory.Path} has no backup with all keys of tenant {left.Min(StringComparer.Ordinal)}");
+    }
+
+    /// <summary>Removes the last of the earlier moments and returns it, unless it is damaged or a better one may be.</summary>
+    private BackupMoment TakeLast(List<BackupMoment> earlier, List<BackupMoment> all)
+    {
+        var moment = earlier[^1];
+        earlier.RemoveAt(earlier.Count - 1);
+        if (moment.Problem is { } problem)
+        {
+            throw new BackupChoiceException($"the backup from {TimeText.Of(moment.Header.Time)} cannot be restored: {problem}"
+                + string.Concat(directory.Backups.Where(b => b.Header is null).TakeLast(3).Select(b => $"; {b.Problem}"))
+                + (earlier.FindLast(m => m.Problem is null) is { } sound
+                    ? $"; the last sound one before it is {OptionFor(sound)}" : "; no earlier one can be restored either"));
+        }
+
+        return wanted.At != moment.Header.Time && (FindUnreadable(moment) ?? FindGap(all)) is { } doubt
+            ? throw new BackupChoiceException($"{doubt}; it may be the backup that you want; to do without it, use {OptionFor(moment)}")
+            : moment;
     }
 
     /// <summary>

@@ -18,7 +18,7 @@ namespace RaftKv.Hosting.Backup;
 /// <summary>
 /// Restores tenants from a backup:
 /// 1. It plans where the data fits, records the restore in the catalogue, and creates partitions that no tenant has yet.
-/// 2. It loads all records, reads them again, and compares the two.
+/// 2. It loads all records, and compares the groups' receipts with them.
 /// 3. It activates the partitions, with revisions above all that the backup and the cluster have given.
 /// 4. One entry of the catalogue makes all tenants visible. This is the commit point.
 /// 5. It activates the default tenant, whose partition always exists. Tenants that are replaced take the records of the new partitions.
@@ -91,10 +91,12 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         var renewal = new RestoreRenewal(_parts.Records, restore, reporter, _clock, cancellationToken);
         await using var renewing = renewal.ConfigureAwait(false);
         using var buffers = new ImportBuffers(Memory);
-        var requests = new ImportRequests(executor, timeout, Patience, reporter) { SharesTime = options.SharesTime };
+        var sharesTime = options.SharesTime(backup.Header);
+        var requests = new ImportRequests(executor, timeout, Patience, reporter) { SharesTime = sharesTime, WindowBytes = buffers.WindowBytes };
         var (loads, isCommitting, leftOut) = (new List<TenantLoad>(), false, (IReadOnlyList<string>)[]);
         var revisions = new RestoreRevisions(tenants, restore);
         var isCommitted = default(bool?);
+        using var loading = CancellationTokenSource.CreateLinkedTokenSource(renewal.Token);
         try
         {
             loads.AddRange(restore.Tenants.Select(target => new TenantLoad(
@@ -103,10 +105,10 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
                 target,
                 executor.FeatureLevel,
                 buffers,
-                route => new PartitionImport(requests, reporter, route, restore.Order, backup.Header.Time.ToUnixTimeMilliseconds()))));
+                route => new PartitionImport(requests, route, restore.Order, backup.Header.Time.ToUnixTimeMilliseconds()))));
             if (loads.Exists(static load => load.Guards.Any(static guards => guards.Sets.Count > 0)))
                 await RequireLevelAsync(PartitionGuards.SetsLevel, "The guarded record sets need", reporter, renewal.Token).ConfigureAwait(false);
-            await LoadAsync(backup, loads, revisions, options, reporter, renewal.Token).ConfigureAwait(false);
+            await LoadAsync(backup, loads, revisions, options, reporter, loading.Token).ConfigureAwait(false);
             var last = await ActivateAsync(loads, backup, revisions, options, reporter, renewal.Token).ConfigureAwait(false);
             // A renewal would delay the commit.
             await renewal.StopAsync().ConfigureAwait(false);
@@ -118,6 +120,8 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         }
         catch (Exception e)
         {
+            // Parts can still be under way.
+            loading.Cancel();
             await renewal.StopAsync().ConfigureAwait(false);
             isCommitted = await TryEndAsync(restore).ConfigureAwait(false);
             if (isCommitted is null && isCommitting)
@@ -156,6 +160,8 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
                 .. revisions.Notices,
                 .. loads.Where(load => load.Source.Partitions.Any(p => p.IsLost)).Select(load => load.Target.Tenant).Distinct()
                     .Select(name => $"Tenant {name} lacks the keys of a group that was given up before the backup."),
+                .. (restore.Note.Replaced ?? []).Where(p => p.Number == 0 && p.Group != executor.DefaultRoute.Group)
+                    .Select(_ => $"The default tenant serves its keys when group {executor.DefaultRoute.Group} is removed."),
                 .. loads.SelectMany(load => RestorePlan.FindMisfits(load.Source, load.Target, restore.GroupCount)),
                 .. loads.Where(load => load.Target.Database == 0 && load.Target.Name != load.Source.Name && load.Imports.Any(i => i.HasQueues))
                     .Select(load => $"Tenant {load.Target.Name} has a copy of the queues of {load.Source.Name}. Workers for all tenants "
@@ -169,7 +175,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         IReadOnlyList<RestoredTenant> planned, BackupHeader backup, RestoreOptions options, RestoreReporter reporter,
         CancellationToken cancellationToken)
     {
-        var (targets, namesakes) = (planned, Namesakes.None);
+        var (targets, namesakes, isWhole) = (planned, Namesakes.None, options.Tenants.Count == 0 && !backup.IsPartial);
         if (planned.Any(tenant => tenant.Record.MaxElements != 0))
             await RequireLevelAsync(PartitionQuota.ElementsLevel, "A quota of elements needs", reporter, cancellationToken).ConfigureAwait(false);
         if (options.Replace)
@@ -189,10 +195,10 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
 
         try
         {
-            return await PlaceAndRecordAsync(targets, options, reporter, cancellationToken).ConfigureAwait(false) with
+            return await PlaceAndRecordAsync(targets, isWhole, options, reporter, cancellationToken).ConfigureAwait(false) with
             {
                 IsInitial = options.IsInitial,
-                Ancestor = options.Tenants.Count == 0 && !backup.IsPartial ? backup.Cluster : null,
+                Ancestor = isWhole ? backup.Cluster : null,
                 Namesakes = namesakes,
             };
         }
@@ -204,13 +210,13 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
     }
 
     private async Task<BegunRestore> PlaceAndRecordAsync(
-        IReadOnlyList<RestoredTenant> targets, RestoreOptions options, RestoreReporter reporter, CancellationToken cancellationToken)
+        IReadOnlyList<RestoredTenant> targets, bool isWhole, RestoreOptions options, RestoreReporter reporter, CancellationToken cancellationToken)
     {
         for (var (began, shortfalls) = (_clock.GetTimestamp(), 0); ;)
         {
             var placement = (MeasureRoom is null ? null : await MeasureRoom(cancellationToken).ConfigureAwait(false)) is not { } room ? null
                 // The founders of a new cluster take their groups when they arrive.
-                : new RestorePlacement(room, executor.FeatureLevel,
+                : new RestorePlacement(room, executor.FeatureLevel, isWhole,
                     isSettled: !room.IsMoving && (!options.IsInitial || room.Connected.Count == room.Members.Members.Count),
                     canWait: _clock.GetElapsedTime(began) < Patience);
             try
@@ -247,11 +253,10 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         BackupReader backup, List<TenantLoad> loads, RestoreRevisions revisions, RestoreOptions options, RestoreReporter reporter,
         CancellationToken cancellationToken)
     {
-        var began = _clock.GetTimestamp();
         var imports = loads.SelectMany(load => load.Imports).ToList();
         await ForEachAsync(imports, import => import.BeginAsync(cancellationToken)).ConfigureAwait(false);
         // A group that has just started raises its revisions before its first write.
-        var revision = await RepeatAsync(() => revisions.ChooseForReplacedKeysAsync(cancellationToken), reporter, cancellationToken)
+        var revision = await RepeatAsync(() => revisions.ChooseForReplacedKeysAsync(backup, cancellationToken), reporter, cancellationToken)
             .ConfigureAwait(false);
         foreach (var import in loads.Where(load => load.Target.Replaced is not null).SelectMany(load => load.Imports))
             import.Revision = revision;
@@ -286,14 +291,11 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         }
 
         latest?.EndPartition();
-        foreach (var import in imports)
-            await import.CompleteAsync(cancellationToken).ConfigureAwait(false);
-        reporter.BeginComparing(imports.Sum(import => import.CountComparable(Elapsed())));
-        await ForEachAsync(imports, import => import.VerifyAsync(Elapsed, cancellationToken), options.SharesTime ? 1 : PartitionsAtATime)
-            .ConfigureAwait(false);
+        if (latest is not null)
+            await latest.SendAsync(cancellationToken).ConfigureAwait(false);
+        reporter.BeginComparing();
+        await ForEachAsync(imports, import => import.CompleteAsync(cancellationToken), AtATime(options, backup)).ConfigureAwait(false);
         reporter.BeginCompleting();
-
-        long Elapsed() => (long)_clock.GetElapsedTime(began).TotalMilliseconds;
     }
 
     /// <summary>Refuses what the cluster cannot do yet. Waits for a cluster without a level: a new one gets it within seconds.</summary>
@@ -329,7 +331,7 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
             await ForEachAsync(
                 loads.SelectMany(load => load.Imports),
                 import => import.RestoreDatesAsync(last, cancellationToken),
-                options.SharesTime ? 1 : PartitionsAtATime).ConfigureAwait(false);
+                AtATime(options, backup)).ConfigureAwait(false);
         }
 
         var parts = loads.Where(load => !load.Target.IsDefault).SelectMany(load => load.Imports.Select((import, i) => (load, import, i)));
@@ -352,6 +354,8 @@ internal sealed class ClusterRestore(IOperationExecutor executor, TenantParts te
         ActivateCommand.Encode(command, restore.Order, lastRevision, default, load.Guards[0]);
         return command.Span.ToArray();
     }
+
+    private static int AtATime(RestoreOptions options, BackupReader backup) => options.SharesTime(backup.Header) ? 1 : PartitionsAtATime;
 
     /// <summary>Runs an action for several partitions at a time. After a failure, no further one begins.</summary>
     private static Task ForEachAsync<T>(IEnumerable<T> items, Func<T, Task> run, int atATime = PartitionsAtATime)

@@ -9,8 +9,10 @@ namespace RaftKv.Hosting.Backup;
 /// </remarks>
 internal sealed class ImportBuffers : IDisposable
 {
-    private const long MinBytes = 8 << 20, MaxBytes = 64 << 20;
-    private const int MinPartBytes = 1 << 10, MaxPartBytes = 512 << 10;
+    private const long MinBytes = 8 << 20, MaxBytes = 64 << 20, MaxWindowBytes = 4 << 20;
+
+    /// <summary>With its last record, a part usually fits a buffer of 512 KiB.</summary>
+    private const int MinPartBytes = 1 << 10, MaxPartBytes = 480 << 10;
 
     private readonly MemoryBudget? _budget;
     private readonly long _bytes;
@@ -22,6 +24,9 @@ internal sealed class ImportBuffers : IDisposable
         _bytes = budget is null ? MaxBytes : Math.Clamp(budget.Limit / 16, MinBytes, MaxBytes);
         budget?.Add(MemoryPart.Backups, _bytes);
     }
+
+    /// <summary>Bytes of the parts under way. Each is in memory twice: as records and as a command.</summary>
+    public long WindowBytes => Math.Min(_bytes / 4, MaxWindowBytes);
 
     /// <summary>
     /// Returns the bytes at which a partition of a tenant sends its records. Half of the memory is for the parts under way, and a buffer can be

@@ -18,9 +18,6 @@ internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeo
     public const string HowLevelRises =
         "That rises when all nodes run this version of RaftKv; with --manual-upgrade (ManualUpgrade), only after 'raftkv cluster upgrade'.";
 
-    /// <summary>Limits the parts under way, so that the restore delays other requests little.</summary>
-    private const int MaxParts = 4;
-
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Timers are too coarse for a shorter pause.</summary>
@@ -30,27 +27,45 @@ internal sealed class ImportRequests(IOperationExecutor executor, TimeSpan timeo
     private static readonly TimeSpan LongestPause = TimeSpan.FromMilliseconds(250);
 
     private readonly GroupRequests _requests = new(executor, timeout);
-    private readonly List<Task> _parts = [];
+    private readonly Queue<(Task Sent, long Bytes)> _parts = [];
+    private long _bytesUnderWay;
     private TimeSpan _owedPause;
 
     /// <summary>True to leave half of the time to other tenants: one command with records runs at a time, and a pause as long follows it.</summary>
     public bool SharesTime { get; init; }
 
+    /// <summary>Bytes of the parts that may be under way together. A single part may have more.</summary>
+    public required long WindowBytes { get; init; }
+
     /// <summary>
-    /// Begins to send a part of the backup, when few enough are under way. Returns the task that sends it. The calls follow each other.
+    /// Begins to send a part of the backup, when the window has room for it. Returns the task that sends it. The calls follow each other.
     /// </summary>
-    public async Task<Task> BeginPartAsync(Func<Task> send)
+    public async Task<Task> BeginPartAsync(long bytes, Func<Task> send)
     {
-        while (_parts.Count >= (SharesTime ? 1 : MaxParts))
+        while (_parts.TryPeek(out var oldest) && (SharesTime || oldest.Sent.IsCompleted || _bytesUnderWay + bytes > WindowBytes))
         {
-            var ended = await Task.WhenAny(_parts).ConfigureAwait(false);
-            _parts.Remove(ended);
-            await ended.ConfigureAwait(false);
+            await oldest.Sent.ConfigureAwait(false);
+            _bytesUnderWay -= _parts.Dequeue().Bytes;
         }
 
         var part = send();
-        _parts.Add(part);
+        _parts.Enqueue((part, bytes));
+        _bytesUnderWay += bytes;
         return part;
+    }
+
+    /// <summary>Sends a write once. Returns null if it was refused or has no answer.</summary>
+    public async Task<GroupAnswer?> TrySendAsync(PartitionRoute route, Action<PooledBuffer> encode, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var answer = await _requests.SendAsync(route, OperationKind.Write, encode, cancellationToken).ConfigureAwait(false);
+            return answer.Status == ResultStatus.Ok ? answer : null;
+        }
+        catch (Exception e) when (e is UnavailableException or OutcomeUnknownException)
+        {
+            return null;
+        }
     }
 
     /// <summary>Sends a command that writes or reads many records. With <see cref="SharesTime"/>, the calls follow each other.</summary>

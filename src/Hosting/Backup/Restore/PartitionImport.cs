@@ -1,5 +1,5 @@
-using System.Runtime.InteropServices;
 using RaftKv.Consensus.Groups;
+using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Queues;
 using RaftKv.Engine.State.Commands.Transfers;
@@ -11,32 +11,32 @@ using RaftKv.Hosting.Requests;
 namespace RaftKv.Hosting.Backup;
 
 /// <summary>
-/// Fills one partition with records of a backup, like a move whose sender is a file. The calls follow each other: begin, records, verify,
-/// convert dates, activate. Not thread-safe.
+/// Fills one partition with records of a backup, like a move whose sender is a file. The calls follow each other: begin, records, complete,
+/// convert dates, activate. Each part is compared with the group's receipt. Not thread-safe.
 /// </summary>
 /// <param name="requests">Sends the commands.</param>
-/// <param name="reporter">Learns how many records are compared.</param>
 /// <param name="route">The new partition.</param>
 /// <param name="number">Number of the import.</param>
 /// <param name="clock">Time of the backup. Records keep the time to live that they had then.</param>
-internal sealed class PartitionImport(ImportRequests requests, RestoreReporter reporter, PartitionRoute route, ulong number, long clock)
-    : IDisposable
+internal sealed class PartitionImport(ImportRequests requests, PartitionRoute route, ulong number, long clock) : IDisposable
 {
-    /// <summary>Milliseconds by which times to live differ at most within one digest.</summary>
-    private const long LifeStep = 60_000;
-
     /// <summary>Bytes of records that one read compares. Their keys are in memory several times, when the node is at its fullest.</summary>
     private const uint DigestPageBytes = 1 << 20;
 
     /// <summary>A longer part has a long value, and is in memory several times. The restore reads on only when it is stored.</summary>
     private const int LongPartBytes = 2 << 20;
 
-    // Number and digest of the sent records, by their time to live in steps; -1 if they have no expiry.
-    private readonly Dictionary<long, (long Count, ContentDigest Digest)> _sent = [];
+    /// <summary>Least bytes with which a record and a part count among those under way. They bound the work that waits in a group.</summary>
+    private const int RecordCost = 256, PartCost = 32 << 10;
 
     // Keys of the queues that may have dates, each with the date of its group at the backup.
     private readonly List<(byte[] Key, long Date)> _queues = [];
     private PooledBuffer _records = new();
+    private ContentDigest _digest, _waitingDigest;
+    private volatile bool _wasRefused, _lacksReceipt;
+
+    // The records without an expiry. Others can leave the partition during the import.
+    private (long Count, ContentDigest Digest) _lasting;
     private Task _send = Task.CompletedTask;
     private ulong _part;
 
@@ -52,16 +52,7 @@ internal sealed class PartitionImport(ImportRequests requests, RestoreReporter r
     public long Bytes { get; private set; }
 
     /// <summary>Digest of the records.</summary>
-    public ContentDigest Digest
-    {
-        get
-        {
-            var sum = default(ContentDigest);
-            foreach (var sent in _sent.Values)
-                sum.Add(sent.Digest);
-            return sum;
-        }
-    }
+    public ContentDigest Digest => _digest;
 
     /// <summary>Bytes of records that were added and not sent.</summary>
     public int WaitingBytes => _records.Length;
@@ -90,70 +81,58 @@ internal sealed class PartitionImport(ImportRequests requests, RestoreReporter r
         if (header.IsExpiring)
             header = header with { ExpireAt = header.ExpireAt - logTime + clock };
         record.WriteWith(_records, header);
-        var step = header.IsExpiring ? (header.ExpireAt - clock) / LifeStep : -1;
-        ref var sent = ref CollectionsMarshal.GetValueRefOrAddDefault(_sent, step, out _);
-        sent.Count++;
-        sent.Digest.Add(record.Key, header, record.Value, clock, record.IsElement);
+        var digest = default(ContentDigest);
+        digest.Add(record.Key, header, record.Value, clock, record.IsElement);
+        _digest.Add(digest);
+        // The group does not know the clock of the backup.
+        if (header.IsExpiring)
+        {
+            _waitingDigest.Add(record.Key, header, record.Value, logTime: 0, record.IsElement);
+        }
+        else
+        {
+            _waitingDigest.Add(digest);
+            _lasting.Digest.Add(digest);
+            _lasting.Count++;
+        }
+
         Keys += record.IsElement ? 0 : 1;
         WaitingKeys++;
         Bytes += record.Key.Length + record.Value.Length;
     }
 
-    /// <summary>Sends the records that were added. Waits for the previous ones only, unless the part is long.</summary>
+    /// <summary>Sends the records that were added. Waits only for room among the parts under way, unless the part is long.</summary>
     public async Task SendAsync(CancellationToken cancellationToken)
     {
         if (_records.Length == 0)
             return;
-        await _send.ConfigureAwait(false);
-        var sending = _records;
-        var isLong = sending.Length > LongPartBytes;
-        _records = new();
-        WaitingKeys = 0;
+        // Otherwise each new part would overtake those that are being sent again.
+        if (_wasRefused)
+        {
+            await _send.ConfigureAwait(false);
+            _wasRefused = false;
+        }
+
+        var (part, previous) = (new Part(++_part, _records, _lasting.Count, _waitingDigest), _send);
+        var (isLong, cost) = (WaitingBytes > LongPartBytes, Math.Max(WaitingBytes, Math.Max(PartCost, WaitingKeys * RecordCost)));
+        (_records, WaitingKeys, _waitingDigest) = (new(), 0, default);
         // Wait here and not in the request, so that the memory for waiting records is limited.
-        _send = await requests.BeginPartAsync(() => SendPartAsync(++_part, sending, cancellationToken)).ConfigureAwait(false);
+        _send = await requests.BeginPartAsync(cost, () => SendPartAsync(part, previous, cancellationToken)).ConfigureAwait(false);
         if (isLong)
             await _send.ConfigureAwait(false);
     }
 
-    /// <summary>Waits until the group has all records.</summary>
+    /// <summary>Waits until the group has all records. Reads them again if it gives no receipts, as below feature level 7.</summary>
+    /// <exception cref="RestoreException">The group has other records.</exception>
     public async Task CompleteAsync(CancellationToken cancellationToken)
     {
-        await SendAsync(cancellationToken).ConfigureAwait(false);
+        Invariant.That(WaitingKeys == 0, "records of a backup were not sent");
         await _send.ConfigureAwait(false);
+        if (_lacksReceipt && await ReadLastingAsync(cancellationToken).ConfigureAwait(false) != _lasting)
+            throw Difference();
     }
 
-    /// <summary>Returns the number of records that count in a comparison this many milliseconds after the import began.</summary>
-    public long CountComparable(long elapsed) => FindLasting((elapsed + LifeStep) / LifeStep).Sum(sent => sent.Count);
-
-    /// <summary>
-    /// Reads all records again and compares them with the sent ones. Records that may expire meanwhile do not count.
-    /// </summary>
-    /// <param name="elapsed">Returns the milliseconds since the import began.</param>
-    /// <param name="cancellationToken">Ends the comparison.</param>
-    /// <exception cref="RestoreException">They differ.</exception>
-    public async Task VerifyAsync(Func<long> elapsed, CancellationToken cancellationToken)
-    {
-        for (var margin = LifeStep; ; margin *= 4)
-        {
-            var lastShort = (elapsed() + margin) / LifeStep;
-            var (expected, count) = (default(ContentDigest), 0L);
-            foreach (var sent in FindLasting(lastShort))
-            {
-                expected.Add(sent.Digest);
-                count += sent.Count;
-            }
-
-            var found = await ReadDigestAsync(((lastShort + 1) * LifeStep) - 1, cancellationToken).ConfigureAwait(false);
-            if (found == (expected, count))
-                return;
-            // If the comparison took long, some of the records have expired.
-            if (elapsed() / LifeStep < lastShort)
-                throw new RestoreException(
-                    $"Partition {route.Partition} in group {route.Group} has {found.Count} records that differ from the {count} of the backup.");
-        }
-    }
-
-    /// <summary>Gives the messages whose dates have passed their places in their queues. The digest no longer matches afterwards.</summary>
+    /// <summary>Gives the messages whose dates have passed their places in their queues.</summary>
     public async Task RestoreDatesAsync(ulong lastRevision, CancellationToken cancellationToken)
     {
         foreach (var (key, date) in _queues)
@@ -184,22 +163,32 @@ internal sealed class PartitionImport(ImportRequests requests, RestoreReporter r
             static failed => failed.Exception, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
     }
 
-    private async Task SendPartAsync(ulong part, PooledBuffer records, CancellationToken cancellationToken)
+    /// <summary>Ends when the group has this part and all earlier ones.</summary>
+    private async Task SendPartAsync(Part part, Task previous, CancellationToken cancellationToken)
     {
-        using (records)
+        using var records = part.Records;
+        GroupAnswer? answer = null;
+        try
         {
-            await requests.SendBulkAsync(
-                route,
-                OperationKind.Write,
-                into => ImportCommand.Encode(into, BeginImportCommand.Backup, number, part, records.Span),
-                cancellationToken).ConfigureAwait(false);
+            // The group refuses a part if it lacks the previous one, as after a time without a leader.
+            if (!previous.IsCompleted && (answer = await requests.TrySendAsync(route, Encode, cancellationToken).ConfigureAwait(false)) is null)
+                _wasRefused = true;
         }
+        finally
+        {
+            await previous.ConfigureAwait(false);
+        }
+
+        answer ??= await requests.SendBulkAsync(route, OperationKind.Write, Encode, cancellationToken).ConfigureAwait(false);
+        if (ImportCommand.ReadReceipt(answer.Result) is not var (count, digest))
+            _lacksReceipt = true;
+        else if (count < part.LeastCount || digest != part.Digest)
+            throw Difference();
+
+        void Encode(PooledBuffer into) => ImportCommand.Encode(into, BeginImportCommand.Backup, number, part.Number, records.Span);
     }
 
-    private IEnumerable<(long Count, ContentDigest Digest)> FindLasting(long lastShort) =>
-        _sent.Where(s => s.Key == -1 || s.Key > lastShort).Select(s => s.Value);
-
-    private async Task<(ContentDigest Digest, long Count)> ReadDigestAsync(long shortLife, CancellationToken cancellationToken)
+    private async Task<(long Count, ContentDigest Digest)> ReadLastingAsync(CancellationToken cancellationToken)
     {
         var (sum, total, lastKey) = (default(ContentDigest), 0L, default(RecordName?));
         for (var hasMore = true; hasMore;)
@@ -208,14 +197,17 @@ internal sealed class PartitionImport(ImportRequests requests, RestoreReporter r
             var answer = await requests.SendBulkAsync(
                 route,
                 OperationKind.Read,
-                into => DigestCommand.Encode(into, clock, shortLife, DigestPageBytes, behind),
+                into => DigestCommand.Encode(into, clock, shortLife: long.MaxValue, DigestPageBytes, behind),
                 cancellationToken).ConfigureAwait(false);
             sum.Add(DigestCommand.ReadResult(answer.Result, out var count, out hasMore, out var last));
-            lastKey = last;
-            total += count;
-            reporter.AddCompared(count);
+            (lastKey, total) = (last, total + count);
         }
 
-        return (sum, total);
+        return (total, sum);
     }
+
+    private RestoreException Difference() => new($"Partition {route.Partition} in group {route.Group} has records that differ from the backup.");
+
+    /// <summary>Records that are sent together, with their digest, and the number of records that the partition must have afterwards.</summary>
+    private sealed record Part(ulong Number, PooledBuffer Records, long LeastCount, ContentDigest Digest);
 }

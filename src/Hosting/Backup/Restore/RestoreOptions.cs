@@ -47,18 +47,19 @@ public sealed class RestoreOptions
     /// <summary>True if the tenant gets another name than it has in the backup.</summary>
     internal bool Renames => As is not null && !Tenants.Contains(As);
 
-    /// <summary>True if other tenants are likely to be in service, and the caller has chosen no rate.</summary>
-    internal bool SharesTime => Tenants.Count > 0 && MaxBytesPerSecond == 0;
-
     /// <summary>
     /// Maximum bytes of records that are loaded in a second, so that the restore leaves disks and processors to other tenants. Allowed: 0, or 1 MB
-    /// or more. Defaults to 0: a restore of named <see cref="Tenants"/> then pauses for half of the time, and any other runs at full speed.
+    /// or more. Defaults to 0: a restore of named <see cref="Tenants"/>, or a rollback to a backup of some tenants, then pauses for half of the
+    /// time. Any other runs at full speed.
     /// </summary>
     /// <exception cref="ArgumentOutOfRangeException">The value is lower.</exception>
     public long MaxBytesPerSecond { get; init => field = BackupOptions.CheckRate(value); }
 
-    /// <summary>Receives the progress, about once for each MiB that is loaded or compared; null for nothing.</summary>
+    /// <summary>Receives the progress, about once for each MiB that is loaded; null for nothing.</summary>
     public IProgress<RestoreProgress>? Progress { get; init; }
+
+    /// <summary>True if other tenants are likely to be in service, and the caller has chosen no rate.</summary>
+    internal bool SharesTime(BackupHeader backup) => MaxBytesPerSecond == 0 && (Tenants.Count > 0 || (Replace && backup.IsPartial && !IsInitial));
 
     internal bool AcceptsLossOf(BackupHeader backup) => AllowIncomplete || At == backup.Time;
 

@@ -8,7 +8,8 @@ internal sealed class RestoreParts
     public RestoreParts(TenantParts tenants)
     {
         var targets = new RestoreTargets(tenants.Catalogue, tenants.Requests, tenants.Partitions, tenants.Records);
-        Replacements = new TenantReplacements(tenants.Catalogue, tenants.Requests, tenants.Pending, tenants.Databases, targets);
+        Replacements = new TenantReplacements(
+            tenants.Catalogue, tenants.Requests, tenants.Pending, tenants.Databases, tenants.Records, targets);
         Records = new RestoreRecords(tenants.Catalogue, tenants.Partitions, tenants.Records, targets, Replacements);
         Commit = new RestoreCommit(tenants.Catalogue, tenants.Partitions, tenants.NamedTokens, tenants.Pending);
         Initial = new InitialRestoreRecords(tenants.Catalogue, tenants.Partitions, tenants.Records, targets);

@@ -11,9 +11,10 @@ namespace RaftKv.Hosting.Backup;
 /// <remarks>Invariant: only sizes and rooms that are certain cause a refusal (<c>RestorePlacementTests</c>).</remarks>
 /// <param name="room">The groups and the nodes.</param>
 /// <param name="level">Feature level of the cluster.</param>
+/// <param name="isWhole">True if all tenants of a cluster are restored.</param>
 /// <param name="isSettled">False if groups may still change their nodes.</param>
 /// <param name="canWait">True to throw if that matters, and not to plan with the present nodes.</param>
-internal sealed class RestorePlacement(ClusterRoom room, int level, bool isSettled, bool canWait)
+internal sealed class RestorePlacement(ClusterRoom room, int level, bool isWhole, bool isSettled, bool canWait)
 {
     /// <summary>Up to this fill, the partitions keep their usual groups, and so follow the ring later.</summary>
     private const double EasyFill = 0.5;
@@ -43,8 +44,8 @@ internal sealed class RestorePlacement(ClusterRoom room, int level, bool isSettl
             throw new NoRoomException(DescribeShortfall(planner.FindBest(Describe(tenants, SizeOf)).Tightest, tenants)) { IsShortfall = true };
 
         var partitions = Describe(tenants, SizeOf);
-        // The cluster that has made the backup is better evidence than a guess.
-        var isGuess = tenants.SelectMany(tenant => tenant.Saved).Any(saved => !IsMeasured(saved.Data));
+        // The cluster that has made the backup is better evidence than a guess, unless the groups of a single tenant still have its data.
+        var isGuess = isWhole && tenants.SelectMany(tenant => tenant.Saved).Any(saved => !IsMeasured(saved.Data));
         var plan = isGuess && planner.KeepFormer(partitions) is { Tightest.Fill: <= 1 } former ? former : planner.FindBest(partitions);
         var groups = new Queue<uint>(plan.Groups);
         return tenants.ConvertAll(tenant => tenant with { Record = tenant.Record with { Partitions = [.. tenant.Record.Partitions.Select(Move)] } });
@@ -78,13 +79,15 @@ internal sealed class RestorePlacement(ClusterRoom room, int level, bool isSettl
     private IEnumerable<NewPartition> Describe(RestoredTenant tenant, List<StateSize> sizes, bool isCertain)
     {
         var (id, partitions) = (tenant.Record.Id, tenant.Record.Partitions);
-        // Below that level, the ring would take the partitions back.
-        var isFixed = tenant.IsDefault || tenant.Replaced is not null || level < BalanceLimits.Level;
         if (tenant.Saved.Select(saved => saved.Place.Divisions).SequenceEqual(partitions.Select(p => p.Divisions)))
-            return partitions.Select((p, i) => new NewPartition(id, sizes[i], p.Group, tenant.Saved[i].Place.Group, isFixed));
+            return partitions.Select((p, i) => new NewPartition(id, sizes[i], p.Group, tenant.Saved[i].Place.Group, IsFixed(i)));
         var initial = tenant.Record.InitialPartitionCount;
         var (disk, index) = isCertain && partitions.Count > 1 ? (0, 0) : (sizes.Sum(s => s.DiskBytes), sizes.Sum(s => s.IndexBytes));
-        return partitions.Select(p => new NewPartition(id, new(disk / initial >> p.Divisions, index / initial >> p.Divisions), p.Group, 0, isFixed));
+        return partitions.Select((p, i) =>
+            new NewPartition(id, new(disk / initial >> p.Divisions, index / initial >> p.Divisions), p.Group, 0, IsFixed(i)));
+
+        // Below that level, the ring would take the partitions back.
+        bool IsFixed(int i) => tenant.IsDefault || tenant.Replaced?.Partitions[i].Group == partitions[i].Group || level < BalanceLimits.Level;
     }
 
     private string DescribeShortfall(Bottleneck tightest, List<RestoredTenant> tenants)

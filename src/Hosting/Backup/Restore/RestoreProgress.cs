@@ -9,7 +9,7 @@ public enum RestoreStep
     /// <summary>The groups receive the records of the backup.</summary>
     Loading = 0,
 
-    /// <summary>The records in the groups are compared with the backup.</summary>
+    /// <summary>All records are sent, and the last of them are compared with the backup.</summary>
     Comparing = 1,
 
     /// <summary>The tenants appear.</summary>

@@ -87,7 +87,7 @@ internal sealed class RestoreRecords(
                 await partitions.SendChangeAsync(
                     note.Partitions.First(p => p.Number == 0).Route, command => command.Write(activate), cancellationToken).ConfigureAwait(false);
             if (note.IsSwitching)
-                await replacements.ReplaceAsync(note.Replaced!, note.Order, cancellationToken).ConfigureAwait(false);
+                await replacements.ReplaceAsync(note, cancellationToken).ConfigureAwait(false);
             await catalogue.CompareAndDeleteAsync(key, revision, cancellationToken).ConfigureAwait(false);
         }
 
@@ -105,7 +105,15 @@ internal sealed class RestoreRecords(
         {
             if (tenant.Replaced is { } present)
             {
-                List<TenantPartition> twins = [.. present.Partitions.Select(p => new TenantPartition(next++, p.Group, p.Divisions))];
+                List<TenantPartition> twins = [];
+                foreach (var partition in present.Partitions)
+                {
+                    var twin = catalogue.Executor.IsGivenUp(partition.Group)
+                        ? partitions.Place(ring, next++, 1, present.Partitions.Concat(twins))[0]
+                        : new TenantPartition(next++, partition.Group);
+                    twins.Add(twin with { Divisions = partition.Divisions });
+                }
+
                 return tenant with { Record = tenant.Record with { InitialPartitionCount = present.InitialPartitionCount, Partitions = twins } };
             }
 

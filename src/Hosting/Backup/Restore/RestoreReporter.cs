@@ -4,9 +4,6 @@ namespace RaftKv.Hosting.Backup;
 /// <remarks>Invariant: the percentage never falls, and reaches 100 only when all records are compared (<c>RestoreProgressTests</c>).</remarks>
 internal sealed class RestoreReporter(IProgress<RestoreProgress>? progress, RestoreSize announced, TimeProvider clock)
 {
-    /// <summary>Usual share of the loading in the time of a restore. The rest is the comparison.</summary>
-    private const double LoadShare = 0.85;
-
     private readonly Lock _gate = new();
     private RestoreStep _step;
     private RestoreSize _read;
@@ -14,8 +11,6 @@ internal sealed class RestoreReporter(IProgress<RestoreProgress>? progress, Rest
     private double? _secondsLeft;
     private long _keys;
     private long _bytes;
-    private long _comparable;
-    private long _compared;
     private int? _percent;
 
     /// <summary>The last report.</summary>
@@ -34,33 +29,20 @@ internal sealed class RestoreReporter(IProgress<RestoreProgress>? progress, Rest
             _bytes += bytes;
             // The wait for the first records, such as for the files of a long chain, says nothing about the rate.
             _rate ??= new(clock, _read.Work);
-            var work = announced.EstimateTotal(_read)?.Work / LoadShare;
+            var work = announced.EstimateTotal(_read)?.Work;
             _secondsLeft = work is null ? null : _rate.EstimateSeconds(_read.Work, work.Value);
             if (work is not null)
-                RaisePercent(Math.Min(LoadShare, _read.Work / work.Value));
+                _percent = Math.Clamp((int)(100.0 * _read.Work / work.Value), _percent ?? 0, 99);
             Send(null);
         }
     }
 
-    /// <summary>Reports that the comparison of this many records begins.</summary>
-    public void BeginComparing(long records)
+    /// <summary>Reports that all records are sent, and the restore waits for the last comparisons.</summary>
+    public void BeginComparing()
     {
         lock (_gate)
         {
-            (_step, _comparable) = (RestoreStep.Comparing, records);
-            _rate = new(clock, 0);
-            RaisePercent(LoadShare);
-            Send(null);
-        }
-    }
-
-    public void AddCompared(long records)
-    {
-        lock (_gate)
-        {
-            _compared += records;
-            _secondsLeft = _rate!.EstimateSeconds(_compared, _comparable) ?? _secondsLeft;
-            RaisePercent(LoadShare + ((1 - LoadShare) * _compared / Math.Max(1, _comparable)));
+            (_step, _percent, _secondsLeft) = (RestoreStep.Comparing, 99, 0);
             Send(null);
         }
     }
@@ -80,8 +62,6 @@ internal sealed class RestoreReporter(IProgress<RestoreProgress>? progress, Rest
         lock (_gate)
             Send(reason);
     }
-
-    private void RaisePercent(double share) => _percent = Math.Clamp((int)(100 * share), _percent ?? 0, 99);
 
     private void Send(string? obstacle)
     {

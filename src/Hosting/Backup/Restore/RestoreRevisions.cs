@@ -26,11 +26,15 @@ internal sealed class RestoreRevisions(TenantParts tenants, BegunRestore restore
     /// Returns the revision for all keys of replaced tenants. With its revision from the backup, a key would pass for unchanged, although a
     /// client has read a later value.
     /// </summary>
-    public async Task<ulong> ChooseForReplacedKeysAsync(CancellationToken cancellationToken)
+    public async Task<ulong> ChooseForReplacedKeysAsync(BackupReader backup, CancellationToken cancellationToken)
     {
         if (restore.Note.Replaced is null)
             return 0;
         var known = await FindLastReplacedAsync(cancellationToken).ConfigureAwait(false);
+        // A lost partition cannot tell its revisions.
+        var executor = tenants.Catalogue.Executor;
+        if (restore.Note.Replaced.Any(p => executor.IsGivenUp(p.Number == 0 ? executor.DefaultRoute.Group : p.Group)))
+            known = Math.Max(known, EstimateLastOf(backup));
         var revision = Math.Max(Above(known), known + Room);
         var date = Date;
         if (RevisionClock.FindLead(revision, date) > TimeSpan.Zero)
@@ -44,19 +48,7 @@ internal sealed class RestoreRevisions(TenantParts tenants, BegunRestore restore
     public async Task<ulong> ChooseForNewWritesAsync(BackupReader backup, CancellationToken cancellationToken)
     {
         var known = await tenants.Partitions.FindLastRevisionAsync(cancellationToken).ConfigureAwait(false);
-        var saved = backup.Header.FindHighestRevision(backup.Tenants);
-        if (RevisionClock.FindLead(saved, Date) > TimeSpan.Zero)
-        {
-            // The date is no bound for such a cluster, but it cannot have counted faster than the time has passed.
-            saved = RevisionClock.Add(saved, RevisionClock.MicrosecondsOf(Date - backup.Header.Time.ToUnixTimeMilliseconds()));
-            Notices =
-            [
-                "The revisions of the backup are ahead of the date, because a clock is or was wrong, or a revision floor has raised them. "
-                    + "If other systems check fencing tokens, set revisionFloor above the highest one that they have seen.",
-            ];
-        }
-
-        return Math.Max(Above(Math.Max(known, saved)), _ofReplacedKeys);
+        return Math.Max(Above(Math.Max(known, EstimateLastOf(backup))), _ofReplacedKeys);
     }
 
     /// <summary>Returns false if a replaced tenant has reached the revision of its restored keys, or may reach it before the switch.</summary>
@@ -66,6 +58,21 @@ internal sealed class RestoreRevisions(TenantParts tenants, BegunRestore restore
     /// <summary>True if the groups will end the deliveries in the backup of a tenant that continues at this revision.</summary>
     public bool EndsDeliveries(BackupTenant source, ulong revision) =>
         HasClockLevel || source.Partitions.All(partition => partition.Revision < RevisionClock.FirstValidTokenByDistance(revision));
+
+    /// <summary>Returns the highest revision of the backup's cluster, unless the date is a bound for that.</summary>
+    private ulong EstimateLastOf(BackupReader backup)
+    {
+        var saved = backup.Header.FindHighestRevision(backup.Tenants);
+        if (RevisionClock.FindLead(saved, Date) <= TimeSpan.Zero)
+            return saved;
+        Notices =
+        [
+            "The revisions of the backup are ahead of the date, because a clock is or was wrong, or a revision floor has raised them. "
+                + "If other systems check fencing tokens, set revisionFloor above the highest one that they have seen.",
+        ];
+        // Such a cluster cannot have counted faster than the time has passed.
+        return RevisionClock.Add(saved, RevisionClock.MicrosecondsOf(Date - backup.Header.Time.ToUnixTimeMilliseconds()));
+    }
 
     /// <summary>Groups of an earlier level need a distance to end deliveries. A cluster that goes on leaves room for its next restores.</summary>
     private ulong Above(ulong known) => Math.Min(

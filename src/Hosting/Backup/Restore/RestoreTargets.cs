@@ -28,10 +28,9 @@ internal sealed class RestoreTargets(Catalogue catalogue, GroupRequests requests
     public void CheckNotLost(string name, IEnumerable<uint> groups)
     {
         if (groups.FirstOrDefault(requests.IsGivenUp) is > 0 and var lost)
-            throw new RestoreException($"Tenant {name} has a partition in group {lost}, which was given up. "
-                + (name != TenantRecord.Default ? "Back up its remaining keys. Then drop the tenant before the restore, or restore it"
-                    : "If you need no keys from its last replica, remove the group before the restore, or restore the tenant")
-                + " under another name, with --as (RestoreOptions.As). Nothing was restored.");
+            throw new RestoreException($"Tenant {name} has a partition in group {lost}, which was given up. A restore replaces it {OnRequest}, "
+                + "if the cluster's upgrade is complete and it has another data group ('raftkv group add'). Otherwise back up the remaining keys, "
+                + $"and {(name == TenantRecord.Default ? "remove the group" : "drop the tenant")} first. Nothing was restored.");
     }
 
     public async Task CheckCanRestoreAsync(string name, CancellationToken cancellationToken, uint restore = 0)

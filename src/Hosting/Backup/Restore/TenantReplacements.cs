@@ -11,6 +11,7 @@ namespace RaftKv.Hosting.Backup;
 /// <summary>
 /// Tenants whose data a restore replaces. Each of their partitions gets a twin in its group, which receives the records. After the commit
 /// point, the partition takes the twin's records. So the tenant keeps its id and its routes, and its clients stay connected.
+/// The twin of a partition whose group was given up lies in another group, and takes that partition's place in the tenant's record.
 /// </summary>
 /// <remarks>
 /// Invariant: from the record of the restore to its end, the tenant is not dropped, gets no database, and none of its partitions moves or is
@@ -18,7 +19,7 @@ namespace RaftKv.Hosting.Backup;
 /// Invariant: once a client has seen restored data, no client sees old data of any partition of the restore: <c>ReplaceTests</c>, simulation.
 /// </remarks>
 internal sealed class TenantReplacements(
-    Catalogue catalogue, GroupRequests requests, PendingChanges pending, TenantDatabases databases, RestoreTargets targets)
+    Catalogue catalogue, GroupRequests requests, PendingChanges pending, TenantDatabases databases, TenantRecords records, RestoreTargets targets)
 {
     /// <summary>
     /// Returns the tenants of a restore, with <see cref="RestoredTenant.Replaced"/> for those that exist. Their databases that the backup lacks
@@ -38,7 +39,8 @@ internal sealed class TenantReplacements(
         {
             while (await ReadDatabasesAsync(tenant.Key, cancellationToken).ConfigureAwait(false) is { Count: > 0 } present)
             {
-                targets.CheckNotLost(tenant.Key, present.Values.SelectMany(r => r.Partitions).Select(p => p.Group));
+                targets.CheckNotLost(tenant.Key, present.Values.SelectMany(r => r.Partitions)
+                    .Where(p => p.Number == 0 || !CanReplaceLost(p.Group)).Select(p => p.Group));
                 if (tenant.FirstOrDefault(t => !present.ContainsKey(t.Database)) is { Database: var missing })
                 {
                     var name = TenantDatabase.NameOf(tenant.Key, present[0].Id, missing);
@@ -99,10 +101,13 @@ internal sealed class TenantReplacements(
     }
 
     /// <summary>Gives the partitions of a committed restore their restored records. Any node can call it, also again.</summary>
-    public async Task ReplaceAsync(IReadOnlyList<ReplacedPartition> replaced, ulong order, CancellationToken cancellationToken)
+    public async Task ReplaceAsync(RestoreRecord restore, CancellationToken cancellationToken)
     {
+        var (replaced, order) = (restore.Replaced!, restore.Order);
         await SendToAllAsync(partition => command => PauseCommand.Encode(command, partition.Restored, order)).ConfigureAwait(false);
         await SendToAllAsync(_ => command => ReplaceCommand.Encode(command, order)).ConfigureAwait(false);
+        // A lost partition refuses requests until here, when no other one has old data any more.
+        await AdoptTwinsOfLostAsync(restore, cancellationToken).ConfigureAwait(false);
 
         // A group without a leader does not delay the others.
         Task SendToAllAsync(Func<ReplacedPartition, Action<PooledBuffer>> encode) => Task.WhenAll(replaced.GroupBy(p => p.Group).Select(
@@ -120,21 +125,58 @@ internal sealed class TenantReplacements(
             }));
     }
 
+    /// <summary>A group that can still come back keeps its transactions, and these would hold up the switch.</summary>
+    private bool CanReplaceLost(uint group) =>
+        catalogue.Executor.FeatureLevel >= ReplacedPartition.LostLevel && catalogue.Executor.IsLostForGood(group);
+
+    private async Task AdoptTwinsOfLostAsync(RestoreRecord restore, CancellationToken cancellationToken)
+    {
+        var twins = restore.Partitions.ToDictionary(p => p.Number);
+        var successors = restore.Replaced!.Where(p => twins[p.Restored].Group != p.Group).ToDictionary(p => p.Number, p => twins[p.Restored]);
+        foreach (var some in successors.Count == 0 ? [] : restore.Tenants.Chunk(GroupRequests.AtATime))
+            await Task.WhenAll(some.Select(AdoptAsync)).ConfigureAwait(false);
+
+        async Task AdoptAsync(string tenant)
+        {
+            var present = await ReadDatabasesAsync(tenant, cancellationToken).ConfigureAwait(false);
+            foreach (var (database, _) in present.Where(d => d.Value.Partitions.Any(p => successors.ContainsKey(p.Number))))
+            {
+                await records.ChangeAsync(
+                    database == 0 ? tenant : TenantDatabase.NameOf(tenant, present[0].Id, database),
+                    record => record with { Partitions = [.. record.Partitions.Select(p => successors.GetValueOrDefault(p.Number, p))] },
+                    cancellationToken).ConfigureAwait(false);
+            }
+        }
+    }
+
+    /// <summary>
+    /// Returns the record of the default tenant. If its group was given up, the record has the partition in which the tenant goes on after the
+    /// removal of that group. No client reaches that partition before, so none sees it empty.
+    /// </summary>
+    private async Task<TenantRecord> ReadDefaultAsync(CancellationToken cancellationToken)
+    {
+        var (record, _) = await catalogue.GetTenantAsync(TenantRecord.Default, cancellationToken).ConfigureAwait(false);
+        if (!CanReplaceLost(record.Partitions[0].Group))
+            return record;
+        var map = await catalogue.ReadAsync(CatalogueKeys.Groups, GroupMap.Read, cancellationToken).ConfigureAwait(false);
+        return map?.Record.Groups.FirstOrDefault(g => !requests.IsGivenUp(g.Number)) is { } next ? record.At(new(next.Number, 0)) : record;
+    }
+
     /// <summary>Returns the records of a tenant's databases by their numbers; none if the tenant does not exist.</summary>
     private async Task<SortedDictionary<int, TenantRecord>> ReadDatabasesAsync(string tenant, CancellationToken cancellationToken)
     {
         var owner = tenant == TenantRecord.Default
-            ? (await catalogue.GetTenantAsync(tenant, cancellationToken).ConfigureAwait(false)).Record
+            ? await ReadDefaultAsync(cancellationToken).ConfigureAwait(false)
             : await catalogue.FindTenantAsync(tenant, cancellationToken).ConfigureAwait(false);
         if (owner is null)
             return [];
-        var records = new SortedDictionary<int, TenantRecord> { [0] = owner };
+        var found = new SortedDictionary<int, TenantRecord> { [0] = owner };
         await foreach (var database in catalogue.ListDatabasesAsync(owner.Id, ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false))
         {
             if (await catalogue.FindTenantAsync(database.Name, cancellationToken).ConfigureAwait(false) is { } record)
-                records[database.Number] = record;
+                found[database.Number] = record;
         }
 
-        return records;
+        return found;
     }
 }

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using RaftKv.Engine;
 using RaftKv.Engine.Encryption;
+using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Cluster;
 using RaftKv.Hosting.Settings;
@@ -9,10 +10,10 @@ namespace RaftKv.Server.Cli;
 
 /// <summary>Tells whether a survivor has all that the backups of its cluster have. It compares positions in the logs, and no dates.</summary>
 /// <param name="IsSurvivorBehind">True if a restore point of the survivor's history has data that the survivor lacks.</param>
-/// <param name="LacksCut">True if its meta group has such a restore point, so that the positions alone show no fork.</param>
+/// <param name="Lives">The lives that the recovered cluster continues, as far as the backups show that.</param>
 /// <param name="HighestRevision">Highest revision in the backups of that history.</param>
 /// <param name="Lines">The result for the operator. It gives no advice, because the survivor can also have data that a backup lacks.</param>
-internal sealed record ArchiveComparison(bool IsSurvivorBehind, bool LacksCut, ulong HighestRevision, IReadOnlyList<string> Lines)
+internal sealed record ArchiveComparison(bool IsSurvivorBehind, LivesRecord Lives, ulong HighestRevision, IReadOnlyList<string> Lines)
 {
     /// <exception cref="CommandLineException">The backups cannot be read, or none is of the survivor's cluster.</exception>
     public static async Task<ArchiveComparison> RunAsync(
@@ -22,7 +23,9 @@ internal sealed record ArchiveComparison(bool IsSurvivorBehind, bool LacksCut, u
         {
             var directory = await BackupDirectory.OpenAsync(BackupLocation.Places.ForReading(path), cancellation);
             var moments = FindMoments(directory, survivor.BackupCluster);
-            var next = new ClusterLife(DateTimeOffset.MaxValue, cluster: "", survivor.Lives!.Lives);
+            // The backups tell exactly whether a data group lags. Its log time can be behind for other reasons.
+            var lives = survivor.WasInterrupted ? survivor.Lives! : survivor.Lives!.EndAt(survivor.Held[0].Time);
+            var next = new ClusterLife(DateTimeOffset.MaxValue, cluster: "", lives.Lives);
             var (own, later) = (moments.FindAll(next.Has), moments.FindAll(m => !next.Has(m) && IsSuccessor(m, survivor)));
             var cuts = await FindLackingCutsAsync(directory, own, survivor, master, cancellation);
             var others = ClusterLife.FindBranches(moments).Select(branch => branch[^1]).Except([.. own, .. later]);
@@ -31,12 +34,12 @@ internal sealed record ArchiveComparison(bool IsSurvivorBehind, bool LacksCut, u
                 .. later.GroupBy(m => (m.Life.Id, m.Header.IsPartial), (_, same) => same.Last())
                     .Select(m => $"{node} is behind the backups: {Describe(m)} is later than its data."),
                 .. cuts.Select(cut => $"{node} is behind the backups in group {string.Join(", ", cut.Groups)}: {Describe(cut.Moment)} has more."),
-                .. own.TakeLast(later.Count + cuts.Count == 0 ? 1 : 0).Select(m => $"{node} has all of {Describe(m)}."),
+                .. own.TakeLast(later.Count + cuts.Count == 0 ? 1 : 0).Select(m => DescribeLast(m, node, survivor)),
                 .. others.Select(m => $"Another branch of the cluster's history ends with {Describe(m)}."),
                 .. directory.Backups.Where(b => b.Header is null).TakeLast(3).Select(b => $"A file could not be compared: {b.Problem}."),
             ];
             var highest = own.Concat(later).Select(m => m.Header.HighestRevision).DefaultIfEmpty().Max();
-            return new(later.Count + cuts.Count > 0, cuts.Count > 0, highest, lines);
+            return new(later.Count + cuts.Count > 0, cuts.Count > 0 ? lives.WithLoss() : lives, highest, lines);
         }
         catch (Exception e) when (ChosenBackup.IsUnreadable(e) || e is JsonException)
         {
@@ -45,7 +48,15 @@ internal sealed record ArchiveComparison(bool IsSurvivorBehind, bool LacksCut, u
     }
 
     private static string Describe(BackupMoment moment) =>
-        $"the restore point '{TimeText.Exact(moment.Header.Time)}' ({moment.Life.Origin}{(moment.Header.IsPartial ? "; only some tenants" : "")})";
+        $"the restore point '{TimeText.Exact(moment.Header.Time)}' ({moment.Life.Origin}{(moment.Header.IsPartial ? "; only some tenants" : "")}"
+        + $"{(moment.Header.LostGroups is { } lost ? $"; without the keys of group {string.Join(", ", lost)}" : "")})";
+
+    /// <summary>Describes the last restore point, if no position shows that the survivor is behind it.</summary>
+    private static string DescribeLast(BackupMoment last, string node, SurvivorReport survivor) =>
+        survivor.WasInterrupted || last.Life.Id != survivor.Lives!.Lives[^1].Id
+            ? $"{node} cannot be compared with {Describe(last)}, because a recovery has changed its logs since."
+        : survivor.HasLoss ? $"{node} lacks partitions that {Describe(last)} may have."
+        : $"{node} has all of {Describe(last)}.";
 
     /// <summary>True if a moment is of the survivor's life, or of one that began with at least the survivor's data.</summary>
     private static bool IsSuccessor(BackupMoment moment, SurvivorReport survivor) =>
@@ -61,14 +72,18 @@ internal sealed record ArchiveComparison(bool IsSurvivorBehind, bool LacksCut, u
             + $"{(others == "" ? "" : $"; it has backups of {PrintableText.Of(others)}")}; nothing was changed");
     }
 
-    /// <summary>The meta group can be ahead of the others. A backup of some tenants does not take the place of one of all tenants.</summary>
+    /// <summary>
+    /// The meta group can be ahead of the others. Only a backup of all tenants and all groups takes the place of the earlier ones.
+    /// </summary>
     private static async Task<List<(BackupMoment Moment, List<uint> Groups)>> FindLackingCutsAsync(
         BackupDirectory directory, List<BackupMoment> own, SurvivorReport survivor, MasterKey? master, CancellationToken cancellation)
     {
-        List<(BackupMoment, List<uint>)> found = [];
-        foreach (var last in own.GroupBy(m => m.Header.IsPartial, (_, same) => same.Last()))
+        List<(BackupMoment Moment, List<uint> Groups)> found = [];
+        var sinceWhole = own.Skip(own.FindLastIndex(m => m.Header is { IsPartial: false, LostGroups: null }));
+        foreach (var last in sinceWhole.Reverse().DistinctBy(m => m.Header.IsPartial ? m.Backup.Name : string.Join(' ', m.Header.LostGroups ?? [])))
         {
-            if (FindLackingGroups(survivor, await directory.ReadTenantsAsync(last, master, cancellation)) is [_, ..] groups)
+            if (FindLackingGroups(survivor, await directory.ReadTenantsAsync(last, master, cancellation)) is var groups
+                && groups.Except(found.SelectMany(cut => cut.Groups)).Any())
                 found.Add((last, groups));
         }
 
@@ -82,7 +97,7 @@ internal sealed record ArchiveComparison(bool IsSurvivorBehind, bool LacksCut, u
         var first = survivor.Held.Skip(1).Select(end => end.Group).Concat(survivor.Lost).Min();
         var cuts = tenants.SelectMany(tenant => tenant.Partitions.Zip(
             tenant.ReadRecord()?.Partitions ?? [default], (saved, placed) => (Group: saved.Number == 0 ? first : placed.Group, Saved: saved)));
-        var lacking = cuts.Where(cut => survivor.Lost.Contains(cut.Group)
+        var lacking = cuts.Where(cut => !cut.Saved.IsLost).Where(cut => survivor.Lost.Contains(cut.Group)
             ? cut.Saved.Keys > 0
             : survivor.Held.Any(end => end.Group == cut.Group && end.Time < cut.Saved.LogTime));
         return [.. lacking.Select(cut => cut.Group).Distinct().Order()];

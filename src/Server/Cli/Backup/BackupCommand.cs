@@ -49,7 +49,8 @@ internal static class BackupCommand
         return command;
     }
 
-    private static async Task<int> RunAsync(string directory, string endpoint, string path, bool isJson)
+    /// <summary>Requests a backup from the route <paramref name="path"/>, stores it, and prints its name.</summary>
+    public static async Task<int> RunAsync(string directory, string endpoint, string path, bool isJson)
     {
         using var signals = new TerminationSignals();
         // A store can have created the object although its answer is missing.

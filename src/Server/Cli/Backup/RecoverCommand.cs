@@ -92,13 +92,15 @@ internal static class RecoverCommand
         report = report with
         {
             HighestRevision = Math.Max(report.HighestRevision, comparison?.HighestRevision ?? 0),
-            Lives = comparison?.LacksCut == true ? report.Lives!.WithLoss() : report.Lives,
+            Lives = comparison?.Lives ?? report.Lives,
         };
         Print(report, recovery.Name, output);
-        foreach (var line in comparison?.Lines ?? ["If the cluster has backups, add --archive to see whether they have later data."])
+        foreach (var line in comparison?.Lines ?? [])
             output.WriteLine(line);
         if (survivor is null)
         {
+            if (comparison is null)
+                output.WriteLine("If the cluster has backups, add --archive to see whether they have later data.");
             output.WriteLine("Nothing was changed. "
                 + (report.Others.Count == 0
                     ? $"{recovery.Name} is already the only member of its cluster. If this directory is a copy that was put back"

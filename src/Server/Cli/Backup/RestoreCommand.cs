@@ -1,26 +1,15 @@
 using System.CommandLine;
-using System.Net;
-using System.Net.Sockets;
-using System.Text;
-using RaftKv.AspNetCore.Http;
 using RaftKv.Engine.Encryption;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
-using RaftKv.Hosting.Settings;
 using RaftKv.Server.Cli.Processes;
-using RaftKv.Server.Cli.Tables;
 
 namespace RaftKv.Server.Cli;
 
 /// <summary>raftkv restore: sends a backup to a node, which restores it.</summary>
 internal static class RestoreCommand
 {
-    private const string UnknownOutcome = "the outcome is unknown: the cluster completes the restore if it was committed, and otherwise "
-        + "removes what it has received. Look at the data in half a minute";
-
     private const string StandardInput = "-";
-
-    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
 
     public static Command Create()
     {
@@ -76,13 +65,11 @@ internal static class RestoreCommand
                 throw CommandLineException.Usage("--as needs one --tenant, which gets the name");
             if (other is null && parsed.GetValue(tokens))
                 throw CommandLineException.Usage("--copy-tokens needs --as; only a tenant with another name gets no tokens by default");
-            if (parsed.GetValue(rate) is { } limit and < BackupOptions.MinBytesPerSecond)
-                throw CommandLineException.Usage($"--rate is {limit}; allowed: 1MB or more");
-            var target = new Target(
+            var target = new RestoreRequest(
                 parsed.GetValue(endpoint)!,
                 [.. chosen.Select(UrlNames.Tenant)],
                 other is null ? null : UrlNames.Tenant(other),
-                parsed.GetValue(rate) ?? 0,
+                RestoreRequest.CheckRate(parsed.GetValue(rate)),
                 parsed.GetValue(replace))
             {
                 CopiesTokens = parsed.GetValue(tokens),
@@ -106,19 +93,19 @@ internal static class RestoreCommand
                 var answer = await SendAsync(
                     target, parsed.GetValue(source)!, (parsed.GetValue(cluster), until), BackupVerifyCommand.ReadKey(parsed.GetValue(key)),
                     signals.Token);
-                NodeClient.Print<RestoreReport>(target.Endpoint, answer, parsed.GetValue(json), Show);
+                NodeClient.Print<RestoreReport>(target.Endpoint, answer, parsed.GetValue(json), RestoreRequest.Show);
                 return ExitCode.Ok;
             }
             catch (OperationCanceledException) when (signals.Token.IsCancellationRequested)
             {
-                throw new CommandLineException(ExitCode.Failed, $"the restore was interrupted; {UnknownOutcome}");
+                throw new CommandLineException(ExitCode.Failed, $"the restore was interrupted; {RestoreRequest.UnknownOutcome}");
             }
         });
         return command;
     }
 
     private static async Task<ChosenBackup> OpenAsync(
-        Target target, string source, (string? Cluster, DateTimeOffset? Until) wanted, MasterKey? master, CancellationToken cancellation)
+        RestoreRequest target, string source, (string? Cluster, DateTimeOffset? Until) wanted, MasterKey? master, CancellationToken cancellation)
     {
         var directory = await BackupDirectory.OpenAsync(BackupLocation.Places.ForReading(BackupLocation.Resolve("DIR", source)), cancellation);
         var options = new RestoreOptions { Tenants = target.Tenants, At = wanted.Until, FromCluster = wanted.Cluster };
@@ -126,7 +113,7 @@ internal static class RestoreCommand
     }
 
     private static async Task<Namesakes> FindNamesakesAsync(
-        Target target, string source, (string? Cluster, DateTimeOffset? Until) wanted, MasterKey? master)
+        RestoreRequest target, string source, (string? Cluster, DateTimeOffset? Until) wanted, MasterKey? master)
     {
         try
         {
@@ -143,7 +130,7 @@ internal static class RestoreCommand
     }
 
     private static async Task<string> SendAsync(
-        Target target, string source, (string? Cluster, DateTimeOffset? Until) wanted, MasterKey? master, CancellationToken cancellation)
+        RestoreRequest target, string source, (string? Cluster, DateTimeOffset? Until) wanted, MasterKey? master, CancellationToken cancellation)
     {
         if (source == StandardInput)
         {
@@ -152,7 +139,7 @@ internal static class RestoreCommand
             if (!Console.IsInputRedirected)
                 throw CommandLineException.Usage("standard input is a terminal; send a backup, for example with < FILE");
             if (master is null)
-                return await SendAsync(target, async (stream, token) =>
+                return await target.SendAsync(async (stream, token) =>
                 {
                     await using var input = Console.OpenStandardInput();
                     await input.CopyToAsync(stream, 1 << 20, token);
@@ -165,13 +152,13 @@ internal static class RestoreCommand
             {
                 // The node may have another key, or none.
                 using var input = await BackupChain.OpenAsync(Console.OpenStandardInput(), "the backup", master, cancellation);
-                return await SendAsync(target, (stream, token) => input.CopyToAsync(stream, target.Tenants, null, token), cancellation);
+                return await target.SendAsync((stream, token) => input.CopyToAsync(stream, target.Tenants, null, token), cancellation);
             }
 
             using var backup = await OpenAsync(target, source, wanted, master, cancellation);
             // The choice has refused an incomplete backup, unless --at names it.
             target = target with { IsIncomplete = backup.FindIncomplete(target.Tenants) is not null };
-            return await SendAsync(target, (stream, token) => backup.CopyToAsync(stream, target.Tenants, token), cancellation, backup);
+            return await target.SendAsync((stream, token) => backup.CopyToAsync(stream, target.Tenants, token), cancellation, backup);
         }
         catch (BackupChoiceException e)
         {
@@ -180,112 +167,6 @@ internal static class RestoreCommand
         catch (Exception e) when (ChosenBackup.IsUnreadable(e))
         {
             throw new CommandLineException(ExitCode.Failed, $"{e.Message.TrimEnd('.')}; nothing was restored", e);
-        }
-    }
-
-    /// <summary>Sends a backup and returns the response. Shows the progress meanwhile.</summary>
-    private static async Task<string> SendAsync(
-        Target target, Func<Stream, CancellationToken, Task> write, CancellationToken cancellation, ChosenBackup? files = null)
-    {
-        var id = Guid.NewGuid().ToString("N");
-        using var ended = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        using var content = new WrittenContent(write);
-        var answered = NodeClient.SendBytesAsync(target.Endpoint, HttpMethod.Post, target.PathOf(id), content, Timeout.InfiniteTimeSpan, ended.Token);
-        string? problem = null;
-        using (var progress = new Progress())
-        {
-            while (problem is null && await Task.WhenAny(answered, Task.Delay(PollInterval, cancellation)) != answered)
-            {
-                cancellation.ThrowIfCancellationRequested();
-                if (await FindStatusAsync(target.Endpoint, id, cancellation) is not { } status)
-                    continue;
-                problem = status.Problem;
-                progress.Report(files?.Preparation ?? status.ToProgress().ToString());
-            }
-        }
-
-        try
-        {
-            // The node may have refused the backup before it has received all of it.
-            if (problem is not null && !answered.IsCompleted)
-                await ended.CancelAsync();
-            return Encoding.UTF8.GetString(await answered).Trim();
-        }
-        catch (Exception e) when (e is CommandLineException { ExitCode: ExitCode.Unreachable } or OperationCanceledException)
-        {
-            cancellation.ThrowIfCancellationRequested();
-            if (content.Failure is { } failure)
-                throw new CommandLineException(ExitCode.Failed, $"{failure.Message.TrimEnd('.')}; nothing was restored", failure);
-            problem ??= (await FindStatusAsync(target.Endpoint, id, cancellation))?.Problem;
-            throw problem is null
-                ? new CommandLineException(ExitCode.Unreachable, $"the connection to {target.Endpoint} has ended; {UnknownOutcome}. "
-                    + $"Behind a proxy, the backup may exceed its {EndpointError.BodyLimit}", e)
-                : new CommandLineException(ExitCode.Failed, problem, e);
-        }
-    }
-
-    private static async Task<RestoreStatus?> FindStatusAsync(string endpoint, string id, CancellationToken cancellation)
-    {
-        try
-        {
-            return NodeClient.Read<RestoreStatus>(
-                endpoint, await NodeClient.SendAsync(endpoint, HttpMethod.Get, $"/v1/restores/{id}", null, cancellation));
-        }
-        catch (CommandLineException)
-        {
-            // The node has not received the request yet, or another node behind the same address answers.
-            return null;
-        }
-    }
-
-    private static void Show(RestoreReport report)
-    {
-        var table = new TextTable("tenant", "keys", "bytes", "digest");
-        foreach (var tenant in report.Tenants)
-            table.Add(tenant.Name, Cell.Number(tenant.Keys), Cell.Bytes(tenant.Bytes), tenant.Digest);
-        Terminal.Create().WriteTable(table);
-        foreach (var notice in report.Notices)
-            Console.Error.WriteLine(notice);
-        Console.Out.WriteLine(
-            $"restored {Terminal.Count(report.Tenants.Count, "tenant")} as of {TimeText.Of(report.Time)}; all keys equal the backup");
-    }
-
-    /// <summary>The node that restores, and the parameters of its request.</summary>
-    private sealed record Target(string Endpoint, IReadOnlyList<string> Tenants, string? As, long Rate, bool Replaces, bool IsIncomplete = false)
-    {
-        public bool CopiesTokens { get; init; }
-
-        public string PathOf(string id) =>
-            $"/v1/restores?id={id}&rate={Rate}{string.Concat(Tenants.Select(t => $"&tenant={t}"))}{(As is null ? "" : $"&as={As}")}"
-            + (Replaces ? "&replace=true" : "") + (IsIncomplete ? "&allowIncomplete=true" : "") + (CopiesTokens ? "&copyTokens=true" : "");
-    }
-
-    /// <summary>A body that is written while it is sent.</summary>
-    private sealed class WrittenContent(Func<Stream, CancellationToken, Task> write) : HttpContent
-    {
-        /// <summary>Why the body could not be written; null if that was not the reason.</summary>
-        public Exception? Failure { get; private set; }
-
-        protected override Task SerializeToStreamAsync(Stream stream, TransportContext? context) => SerializeToStreamAsync(stream, context, default);
-
-        protected override async Task SerializeToStreamAsync(Stream stream, TransportContext? context, CancellationToken cancellationToken)
-        {
-            try
-            {
-                await write(stream, cancellationToken);
-            }
-            catch (Exception e) when (e is InvalidDataException or IOException { InnerException: not SocketException })
-            {
-                // The backup cannot be read. Errors of the connection have an inner exception.
-                Failure = e;
-                throw;
-            }
-        }
-
-        protected override bool TryComputeLength(out long length)
-        {
-            length = 0;
-            return false;
         }
     }
 }

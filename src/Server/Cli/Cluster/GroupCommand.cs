@@ -12,7 +12,7 @@ internal static class GroupCommand
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
 
-    public static Command Create() => new("group", """
+    public static Command Create(Command restore) => new("group", """
         Lists, adds and removes the Raft groups that hold the tenants' partitions, and transfers their leaderships.
 
         Examples:
@@ -27,7 +27,7 @@ internal static class GroupCommand
         """)
     {
         CreateList(), CreateAdd(), CreateWeight(), CreateRemove(), CreateTransfer(), CreateReplicas(), MoveCommand.CreateMove(),
-        MoveCommand.CreateList(), CreateSkip(),
+        MoveCommand.CreateList(), CreateSkip(), restore,
     };
 
     private static Command CreateList()

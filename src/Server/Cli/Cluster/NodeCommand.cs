@@ -115,8 +115,8 @@ internal static class NodeCommand
         var (name, endpoint, yes) = (Name(), NodeClient.EndpointOption(), Confirmation.Option());
         var command = new Command("give-up",
             "Removes a node whose data is lost for good, although groups have no majority without it. A group never serves its keys again "
-                + "once most of its voters are given up. The other groups go on, and a new node can join with the name. To get the keys "
-                + "back, see docs/guide/worst-day.md. An unfinished transaction with such a group is "
+                + "once most of its voters are given up. The other groups go on, and a new node can join with the name. 'raftkv group restore' "
+                + "gets the keys back from a backup. An unfinished transaction with such a group is "
                 + "abandoned, unless another group has committed it; 'raftkv txn list' shows these.")
         {
             name, yes, endpoint,

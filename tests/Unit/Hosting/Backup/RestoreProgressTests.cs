@@ -16,14 +16,14 @@ public sealed class RestoreProgressTests
     [InlineData(850_000, 0)]
     [InlineData(0, 850_000_000)]
     [InlineData(850_000, 100)]
-    public void The_time_left_covers_loading_and_comparing_and_ignores_the_wait_for_the_first_record(long records, long bytes)
+    public void The_time_left_ignores_the_wait_for_the_first_record(long records, long bytes)
     {
         var reporter = new RestoreReporter(null, new(records, bytes), _clock);
         Load(reporter, pieces: 20, records: 0);
         Assert.Equal("reading the backup", reporter.Latest.ToString());
         Load(reporter, pieces: 25);
-        Assert.Equal(975, reporter.Latest.TimeLeft!.Value.TotalSeconds, tolerance: 1);
-        Assert.Equal("2 %, about 17 min left: 25 MB of about 850 MB are loaded", RestoreStatus.Of(reporter.Latest).ToProgress().ToString());
+        Assert.Equal(825, reporter.Latest.TimeLeft!.Value.TotalSeconds, tolerance: 1);
+        Assert.Equal("2 %, about 14 min left: 25 MB of about 850 MB are loaded", RestoreStatus.Of(reporter.Latest).ToProgress().ToString());
     }
 
     [Fact]
@@ -32,9 +32,9 @@ public sealed class RestoreProgressTests
         var reporter = new RestoreReporter(null, new(850_000, 850_000_000), _clock);
         Load(reporter, pieces: 500);
         Load(reporter, pieces: 100, records: 50);
-        Assert.Equal(9_900, reporter.Latest.TimeLeft!.Value.TotalSeconds, tolerance: 1);
+        Assert.Equal(6_900, reporter.Latest.TimeLeft!.Value.TotalSeconds, tolerance: 1);
         reporter.ReportObstacle("the disk is full");
-        Assert.Equal(("50 %: waiting: the disk is full", "50 %: waiting"), (reporter.Latest.ToString(), reporter.Latest.Summarize()));
+        Assert.Equal(("59 %: waiting: the disk is full", "59 %: waiting"), (reporter.Latest.ToString(), reporter.Latest.Summarize()));
     }
 
     [Fact]
@@ -43,12 +43,9 @@ public sealed class RestoreProgressTests
         var reporter = new RestoreReporter(null, new(4_000, 0), _clock);
         Load(reporter, pieces: 2);
         reporter.AddLoaded(new(2_000, 8_000_000), 2_000, 8_000_000);
-        reporter.BeginComparing(4_000);
-        _clock.Advance(TimeSpan.FromSeconds(10));
-        reporter.AddCompared(1_000);
-        Assert.Equal("88 %, about 30 s left: comparing 10 MB with the backup", RestoreStatus.Of(reporter.Latest).ToProgress().ToString());
-        reporter.AddCompared(3_000);
         Assert.Equal(99, reporter.Latest.Percent);
+        reporter.BeginComparing();
+        Assert.Equal("99 %: comparing 10 MB with the backup", RestoreStatus.Of(reporter.Latest).ToProgress().ToString());
         reporter.BeginCompleting();
         Assert.Equal("100 %: completing", reporter.Latest.ToString());
 

@@ -88,7 +88,7 @@ public sealed class CommandLineTests
     [InlineData("lock run .. -- ls", "the name '..' is not possible over HTTP; use another name, or LOCK.ACQUIRE or LEASE.GRANT of a Redis client")]
     [InlineData("lock info ", "the name is empty; it must have 1 character or more")]
     [InlineData("group ship --group 1",
-        "'ship' is not a command; allowed are: list, add, weight, remove, transfer, replicas, move, moves, skip; see --help")]
+        "'ship' is not a command; allowed are: list, add, weight, remove, transfer, replicas, move, moves, skip, restore; see --help")]
     [InlineData("token create --name a --role metrics --expires 1000000d",
         "--expires is '1000000d'; allowed: 1 second to 36500 days, with the unit, such as 12h or 90d")]
     [InlineData("token create --name a --expires= --role metrics",
@@ -98,7 +98,7 @@ public sealed class CommandLineTests
     [InlineData("lease grant web1 --ttl 0", "--ttl is 0; allowed: 1 to 86400 seconds")]
     [InlineData("lease keep web1 17 --ttl 86401", "--ttl is 86401; allowed: 1 to 86400 seconds")]
     [InlineData("lease set web1 17 k v --ttl -1", "--ttl is -1; allowed: 1 to 86400 seconds")]
-    [InlineData("group", "a command is missing; allowed are: list, add, weight, remove, transfer, replicas, move, moves, skip; see --help")]
+    [InlineData("group", "a command is missing; allowed are: list, add, weight, remove, transfer, replicas, move, moves, skip, restore; see --help")]
     [InlineData("backup", "DIR is missing; see --help")]
     [InlineData("serve --id n1 --data d --listen 0.0.0.0:6379 --http none --cluster n1=a:7001",
         "--resp and the address for peers both use port 6379; they need different ports")]

@@ -37,6 +37,12 @@ public sealed class RecoverCommandTests
             Assert.Matches($"is behind .*'{Regex.Escape(TimeText.Exact(missed.Time))}'", line);
         }
 
+        // A corrected clock can leave the log time of a data group far behind that of the meta group.
+        var skewed = await CompareAsync(current with { Lives = current.Lives!.EndAt(1) });
+        Assert.Equal((false, current.Held[0].Time), (skewed.IsSurvivorBehind, skewed.Lives.Lives[^1].Until.ToUnixTimeMilliseconds()));
+        Assert.Matches("^n cannot be compared", (await CompareAsync(current with { WasInterrupted = true })).Lines[0]);
+        Assert.Matches("^n lacks partitions", (await CompareAsync(current with { Missing = [new("shop", "")] })).Lines[0]);
+
         var foreign = await Assert.ThrowsAsync<CommandLineException>(() => CompareAsync(current with { BackupCluster = "a1" }));
         Assert.Contains($"no sound backup of cluster a1; it has backups of {current.BackupCluster}", foreign.Message, StringComparison.Ordinal);
 
@@ -46,6 +52,8 @@ public sealed class RecoverCommandTests
         Assert.Contains("n3 is behind the backups", error.ToString(), StringComparison.Ordinal);
         Assert.True(before.IsUnchanged);
         Assert.Equal(ExitCode.Ok, await CommandLineRoot.RunAsync([.. command, "--accept-loss"], error));
+        var recovered = await CompareAsync(await SurvivorRecovery.Open(cluster.DirectoryOf(2)).InspectAsync(default));
+        Assert.DoesNotContain("has all", string.Concat(recovered.Lines), StringComparison.Ordinal);
 
         // That recovery is abandoned. Its backup puts neither the better survivor behind, nor the life that begins there.
         foreach (var node in new[] { 2, 0 })

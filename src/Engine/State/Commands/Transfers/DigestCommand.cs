@@ -6,8 +6,8 @@ using RaftKv.Engine.State.Execution;
 namespace RaftKv.Engine.State.Commands.Transfers;
 
 /// <summary>
-/// Read-only: returns the digest of the next records of a partition, in the order of their keys. A restore compares it with the backup
-/// before the group serves the partition. Records with a short time to live do not count: some of them have expired since the import.
+/// Read-only: returns the digest of the next records of a partition, in the order of their keys. Below feature level 7, a restore
+/// compares it with the backup before the group serves the partition. Records with a short time to live do not count: some may have expired.
 /// Result: Ok, the last key that was read (<see cref="RecordName.WriteAsLast"/>), number of records (8), <see cref="ContentDigest"/>
 /// (16). Moved if the group does not know the partition.
 /// Body: log time of the sender when the import began (8), time to live from then on up to which records do not count, in milliseconds (8),
