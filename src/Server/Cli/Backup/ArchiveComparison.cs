@@ -48,7 +48,8 @@ internal sealed record ArchiveComparison(bool IsSurvivorBehind, LivesRecord Live
     }
 
     private static string Describe(BackupMoment moment) =>
-        $"the restore point '{TimeText.Exact(moment.Header.Time)}' ({moment.Life.Origin}{(moment.Header.IsPartial ? "; only some tenants" : "")}"
+        $"the restore point '{TimeText.Exact(moment.Header.Time)}' (its cluster was {moment.Life.Origin}"
+        + $"{(moment.Header.IsPartial ? "; only some tenants" : "")}"
         + $"{(moment.Header.LostGroups is { } lost ? $"; without the keys of group {string.Join(", ", lost)}" : "")})";
 
     /// <summary>Describes the last restore point, if no position shows that the survivor is behind it.</summary>

@@ -95,7 +95,7 @@ internal static class GroupRestoreCommand
             Console.Out.WriteLine($"These tenants lose their writes of up to {QuantityText.RoundTime(age)}, also in their remaining partitions.");
         if (plan.Tenants.Exists(t => t.RemainingKeys > 0))
             Console.Out.WriteLine($"A backup to {PrintableText.Of(saveTo)} first saves the remaining keys.");
-        Console.Out.WriteLine($"At the end, group {string.Join(", ", plan.Groups)} will be removed, and its last replicas deleted.");
+        Console.Out.WriteLine($"These groups will then be removed, with their last replicas: {string.Join(", ", plan.Groups)}.");
     }
 
     /// <summary>Saves the remaining keys. The question and the backup can take long, so the plan is checked after each.</summary>

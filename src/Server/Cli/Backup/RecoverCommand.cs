@@ -104,7 +104,7 @@ internal static class RecoverCommand
             output.WriteLine("Nothing was changed. "
                 + (report.Others.Count == 0
                     ? $"{recovery.Name} is already the only member of its cluster. If this directory is a copy that was put back"
-                    : $"Use this command only if most nodes of the cluster are permanently lost. To give up {others}")
+                    : $"Use this command only if most nodes of the cluster are permanently lost. To go on without {others}")
                 + $", repeat it with --only-survivor {recovery.Name}{(report.HasLoss || isBehind ? " --accept-loss" : "")}"
                 + $"{(report.RevisionLead > TimeSpan.Zero ? " --revision-floor N" : "")}.");
             return report is { Others.Count: 0, WasInterrupted: false } ? ExitCode.Ok : ExitCode.Failed;
