@@ -35,7 +35,7 @@ internal sealed class NodeParts
         Options = options.Copy();
         Files = files;
         Memory = ProcessMemory.For(Options);
-        Clock = new ClientClock(time);
+        Clock = time as ClientClock ?? new ClientClock(time);
         var limits = new CommandLimits { MaxKeyBytes = Options.MaxKeyBytes, MaxValueBytes = Options.MaxValueBytes };
         Renewer = new LockRenewer(_starting);
         Commands = new AnnouncedCommands(Options.Commands, _link.Level);

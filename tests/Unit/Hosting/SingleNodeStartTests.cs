@@ -2,6 +2,8 @@ using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
 using RaftKv.Hosting;
+using RaftKv.Hosting.Node;
+using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Tenants;
 using RaftKv.Tests.Harness;
 using Xunit;
@@ -75,7 +77,7 @@ public sealed class SingleNodeStartTests : IDisposable
     public async Task A_node_with_an_unfinished_change_of_a_tenant_becomes_ready_in_the_rounds()
     {
         var change = new TenantChange("orders", 7, []);
-        await using (var first = new RaftKvNode(Options, new ClockWithoutTimers()))
+        await using (var first = new RaftKvNode(Options, new ClockWithoutRounds()))
         {
             await first.Lifecycle.OpenAsync(NullLoggerFactory.Instance, CancellationToken.None);
             await first.Parts.Catalogue.TryWriteAsync(new CatalogueUpdate().Put(change.Key, change.Write()), CancellationToken.None);
@@ -91,7 +93,7 @@ public sealed class SingleNodeStartTests : IDisposable
     [InlineData(true)]
     public async Task A_node_that_has_not_adopted_a_change_of_groups_or_members_becomes_ready_in_the_rounds(bool isOfGroups)
     {
-        await using (var first = new RaftKvNode(Options, new ClockWithoutTimers()))
+        await using (var first = new RaftKvNode(Options, new ClockWithoutRounds()))
         {
             await first.Lifecycle.OpenAsync(NullLoggerFactory.Instance, CancellationToken.None);
             if (isOfGroups)
@@ -121,9 +123,9 @@ public sealed class SingleNodeStartTests : IDisposable
     }
 
     /// <summary>Lets no round begin.</summary>
-    private sealed class ClockWithoutTimers : TimeProvider
+    private sealed class ClockWithoutRounds : ClientClock
     {
         public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
-            base.CreateTimer(static _ => { }, null, dueTime, period);
+            base.CreateTimer(state is RoundTimer ? static _ => { } : callback, state, dueTime, period);
     }
 }
