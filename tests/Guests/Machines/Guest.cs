@@ -115,10 +115,12 @@ internal sealed class Guest : IDisposable
     public async Task BootAsync()
     {
         var card = _options.Link is var (network, number) ? network.CardOf(number) : ["-nic", "none"];
+        // With room for only one processor, QEMU 7 leaves out memory barriers. A virtio device can then miss a request, and the guest hangs.
+        var processors = $"{_options.Processors},maxcpus={Math.Max(2, _options.Processors)}";
         // The precompiled code of .NET needs AVX2, which Haswell has. With ERMS, the guest would copy memory byte by byte.
         _emulator = ServerProcess.Start("qemu-system-x86_64", [
             "-nodefaults", "-no-reboot", "-display", "none", "-accel", "tcg", "-cpu", "Haswell,-erms",
-            "-smp", $"{_options.Processors}", "-m", $"{_options.MemoryMiB}", "-kernel", $"{_image}/kernel", "-initrd", $"{_image}/initrd",
+            "-smp", processors, "-m", $"{_options.MemoryMiB}", "-kernel", $"{_image}/kernel", "-initrd", $"{_image}/initrd",
             "-append", $"root=/dev/vda rw console=ttyS0 quiet panic=-1 net.ifnames=0 systemd.hostname={Name} {WithoutHardening}",
             "-drive", $"file={InFolder("root.qcow2")},if=none,id=root,cache=unsafe", "-device", "virtio-blk-pci,drive=root",
             "-serial", $"file:{InFolder("console")}", "-device", "virtio-rng-pci", "-device", "virtio-serial-pci",
