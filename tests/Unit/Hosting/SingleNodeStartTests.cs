@@ -126,6 +126,10 @@ public sealed class SingleNodeStartTests : IDisposable
     private sealed class ClockWithoutRounds : ClientClock
     {
         public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
-            base.CreateTimer(state is RoundTimer ? static _ => { } : callback, state, dueTime, period);
+            base.CreateTimer(state is RoundTimer ? Ignore : callback, state, dueTime, period);
+
+        private static void Ignore(object? state)
+        {
+        }
     }
 }
