@@ -128,8 +128,8 @@ public static class RestoreCommand
                 Duration = TimeSpan.FromSeconds(3),
             };
             List<double> alone = [], beside = [];
-            // The first two loads warm the servers up.
-            while (OtherRate > 0 && alone.Count < 3)
+            // During the first loads, the servers compile their code.
+            while (OtherRate > 0 && alone.Count < 7)
                 alone.Add((await LoadRun.RunAsync(load, Cancellation)).P99);
             var duration = TimeAsync();
             while (OtherRate > 0 && !duration.IsCompleted)
