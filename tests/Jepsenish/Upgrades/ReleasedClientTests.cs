@@ -87,6 +87,27 @@ public sealed class ReleasedClientTests : IDisposable
         }
     }
 
+    /// <summary>A job on another machine makes the backups, and nobody upgrades its command.</summary>
+    [SkippableFact]
+    public async Task The_latest_released_command_backs_up_exports_and_restores_a_cluster_of_the_current_level()
+    {
+        var released = await ReleasedHost.FindOrSkipAsync(ReleasedHost.Latest);
+        var (backups, export) = (PathOf("backups"), PathOf("export.jsonl"));
+        using var cluster = new RealCluster(_directory, RealCluster.BuiltServer());
+        await cluster.StartAsync();
+        Assert.True(await ClusterLevel.AwaitAsync(cluster, FeatureLevel.Current), "the cluster's feature level is not raised");
+        await RunAsync("put", "k", "saved");
+        await RunAsync("backup", backups);
+        await RunAsync("put", "k", "later");
+        await RunAsync("restore", backups, "--replace", "--yes");
+        await RunAsync("export", "--tenant", "default", "--output", export);
+        Assert.Contains("saved", await File.ReadAllTextAsync(export), StringComparison.Ordinal);
+
+        Task RunAsync(params string[] arguments) => NodeCommand.RunAsync(released, cluster.Nodes[0], arguments);
+
+        string PathOf(string name) => Path.Combine(_directory, name);
+    }
+
     private static Task FoundAsync(RealCluster cluster, ClientPorts ports, string program)
     {
         foreach (var node in cluster.Nodes)

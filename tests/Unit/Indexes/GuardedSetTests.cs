@@ -1,3 +1,5 @@
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.Store;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Backup;
 using RaftKv.Hosting.Indexes;
@@ -98,6 +100,27 @@ public class GuardedSetTests
         var name = story == "copy" ? story : Acme;
         await AssertGuardedAsync(t.Node.Tenants.Open(name));
         Assert.Equal(3, (await t.Node.ImportAsync(export, new() { Tenant = name, Overwrite = true })).Stored);
+    }
+
+    [Fact]
+    public async Task Only_a_backup_with_a_guarded_set_needs_the_level_of_such_guards()
+    {
+        await using var t = await IndexedTenant.StartAsync(records: 1, hasIndexes: false);
+        await t.Tenant.GuardAsync("locked/", "owner");
+        Assert.Equal(6, await ReadLevelAsync(Acme));
+        await t.People.GuardAsync();
+        Assert.Equal((7, 6), (await ReadLevelAsync(Acme), await ReadLevelAsync("default")));
+        // A new kind of value raises the level of all backups.
+        Assert.All(Enum.GetValues<ValueKind>(), kind => Assert.InRange(ValueKindTable.LevelOf(kind), 0, BackupFormat.RecordsLevel));
+
+        async Task<int> ReadLevelAsync(string tenant)
+        {
+            using var backup = new MemoryStream();
+            await t.Node.BackupAsync(backup, new() { Tenants = [tenant] });
+            backup.Position = 0;
+            using var reader = await BackupReader.OpenAsync(backup, "the backup", null, default);
+            return reader.Header.Needs;
+        }
     }
 
     [Fact]

@@ -69,7 +69,7 @@ internal sealed class ClusterBackup(IClusterCuts cuts, ulong cluster, MasterKey?
     {
         Id = Ambient.NewGuid(), Cluster = Cluster, RecoveredAt = Life.RecoveredAt, EarlierLives = Life.Earlier, Source = _source,
         Time = cut.Time, ClusterTime = cut.ClusterTime, CutIndex = cut.Id,
-        Needs = Math.Max(BackupFormat.FirstLevel, cut.Level), PauseMs = cut.Pause.TotalMilliseconds,
+        Needs = Math.Clamp(cut.Level, BackupFormat.FirstLevel, BackupFormat.RecordsLevel), PauseMs = cut.Pause.TotalMilliseconds,
     };
 
     /// <summary>Opens a cut, and gives its header and a function that writes the backup to <paramref name="deliver"/>.</summary>

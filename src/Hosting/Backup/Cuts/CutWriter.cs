@@ -6,6 +6,7 @@ using RaftKv.Consensus.Tenants;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.Encryption;
+using RaftKv.Engine.State.Locks;
 using RaftKv.Engine.Store;
 
 namespace RaftKv.Hosting.Backup;
@@ -56,10 +57,8 @@ internal sealed class CutWriter(IClusterCut cut, TimeProvider clock)
             IsPartial = Tenants.Count > 0,
             HighestRevision = cut.HighestRevision,
             LostGroups = chosen.SelectMany(t => t.LostGroups).Distinct().Order().ToList() is [_, ..] lost ? lost : null,
+            Needs = partitions.Select(LevelOf).Append(header.Needs).Max(),
         };
-        // An earlier program would take the lost partitions for empty ones.
-        if (header.LostGroups is not null)
-            header = header with { Needs = Math.Max(header.Needs, DataGroup.LossLevel) };
         using var writer = await BackupWriter.BeginAsync(stream, header, described, master, cancellationToken).ConfigureAwait(false);
         using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, Stopping);
         var pages = Ambient.CreateChannel<Page>(PagesAhead);
@@ -110,6 +109,11 @@ internal sealed class CutWriter(IClusterCut cut, TimeProvider clock)
             digests[partition.Number] = await cut.SummarizeAsync(partition.Number, cancellationToken).ConfigureAwait(false);
         return [.. tenants.Select(t => Describe(t, digests, cut.Level))];
     }
+
+    /// <summary>An earlier program would take a lost partition for an empty one, and cannot read the guards of sets.</summary>
+    private static int LevelOf(CutPartition partition) => partition.LostGroup != 0 ? DataGroup.LossLevel
+        : PartitionGuards.TryRead(partition.Guards, out var guards) && guards.Sets.Count > 0 ? PartitionGuards.SetsLevel
+        : BackupFormat.FirstLevel;
 
     /// <summary>Reads all partitions, one after the other. An error is reported to the reader of the pages.</summary>
     private async Task ReadPagesAsync(IReadOnlyList<CutPartition> partitions, ChannelWriter<Page> pages, CancellationToken cancellationToken)

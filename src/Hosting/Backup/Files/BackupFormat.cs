@@ -38,6 +38,12 @@ internal static class BackupFormat
     /// <summary>Feature level of the first programs that read this format.</summary>
     public const int FirstLevel = 2;
 
+    /// <summary>
+    /// The last feature level that has changed the records or their meaning. A backup needs a higher one only for what its tenants' descriptions
+    /// have, so the command of an earlier version can go on making backups after an upgrade.
+    /// </summary>
+    public const int RecordsLevel = 6;
+
     public static FileFormat File { get; } = new("*" + Extension, "RAFTKVBK", 1, 1);
 
     /// <summary>Highest feature level of records that this program understands.</summary>
