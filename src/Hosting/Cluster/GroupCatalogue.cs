@@ -175,11 +175,9 @@ public sealed class GroupCatalogue
                 { Weight: > 0 } => throw new GroupChangeException($"Group {group} was not removed: another request has given it a weight again."),
                 _ when map.DefaultRoute.Group == group && map.Without(group).DefaultRoute != successor =>
                     throw new GroupChangeException($"Group {group} was not removed, because the default tenant's next group has changed meanwhile."),
-                // A rollback may have put the default tenant's keys there.
-                _ when map.Groups.FirstOrDefault(g => !_catalogue.Executor.IsGivenUp(g.Number))?.Number == group => throw new GroupChangeException(
-                    $"Group {group} was not removed, because the default tenant goes on there after the removal of its lost group."),
                 _ => map.Without(group),
             },
+            (map, update) => RequireNoRestoredDefaultAsync(group, map, update, cancellationToken),
             cancellationToken).ConfigureAwait(false);
         // A restore of the default tenant can follow at once.
         while (_catalogue.Executor.DefaultRoute.Group == group && !_tenants.Clients.Stopping.IsCancellationRequested)
@@ -283,6 +281,22 @@ public sealed class GroupCatalogue
     }
 
     /// <summary>
+    /// A rollback of the default tenant, whose group is lost, puts its keys into the next group. Neither group is removed meanwhile: clients would
+    /// reach an empty tenant, or the keys would be gone.
+    /// </summary>
+    private async Task RequireNoRestoredDefaultAsync(uint group, GroupMap map, CatalogueUpdate update, CancellationToken cancellationToken)
+    {
+        var isNext = map.Groups.FirstOrDefault(g => !_catalogue.Executor.IsGivenUp(g.Number))?.Number == group;
+        if (!isNext && map.DefaultRoute.Group != group)
+            return;
+        var lastRestore = await _catalogue.CheckNotRestoredAsync(TenantRecord.Default, cancellationToken).ConfigureAwait(false);
+        update.Require(CatalogueKeys.LastRestore, lastRestore);
+        if (isNext && await _tenants.Requests.ReadUsageAsync(new(group, 0), OperationKind.Read, cancellationToken).ConfigureAwait(false) is
+            { Keys: > 0 })
+            throw new GroupChangeException($"Group {group} was not removed, because a rollback has put the default tenant's keys there.");
+    }
+
+    /// <summary>
     /// If a group holds the default tenant, raises the revisions of its next partition, so that its fencing tokens keep growing. Returns that
     /// partition; null for other groups.
     /// </summary>
@@ -292,6 +306,8 @@ public sealed class GroupCatalogue
         if (map.DefaultRoute.Group != group)
             return null;
         CheckRemovable(group, map.DefaultRoute);
+        // Higher revisions would make a rollback fail.
+        await _catalogue.CheckNotRestoredAsync(TenantRecord.Default, cancellationToken).ConfigureAwait(false);
         var next = ConvertErrors(() => map.Without(group)).DefaultRoute;
         var last = _tenants.Partitions.LastLostRevision;
         await _tenants.Partitions.SendChangeAsync(next, into => SetPartitionCommand.EncodeSuccession(into, last), cancellationToken)
@@ -398,7 +414,11 @@ public sealed class GroupCatalogue
     /// Changes the map of groups. Repeats the change if the map was changed concurrently. Writes nothing if the result is
     /// equal.
     /// </summary>
-    internal async Task<GroupMap> ChangeAsync(Func<GroupMap, GroupMap> change, CancellationToken cancellationToken)
+    internal Task<GroupMap> ChangeAsync(Func<GroupMap, GroupMap> change, CancellationToken cancellationToken) =>
+        ChangeAsync(change, static (_, _) => Task.CompletedTask, cancellationToken);
+
+    private async Task<GroupMap> ChangeAsync(
+        Func<GroupMap, GroupMap> change, Func<GroupMap, CatalogueUpdate, Task> addConditions, CancellationToken cancellationToken)
     {
         return (await _catalogue.UpdateAsync(PrepareAsync, cancellationToken).ConfigureAwait(false)).Value;
 
@@ -406,8 +426,10 @@ public sealed class GroupCatalogue
         {
             var (map, revision) = await ReadAsync(cancellationToken).ConfigureAwait(false);
             var changed = ConvertErrors(() => change(map));
-            if (!ReferenceEquals(changed, map))
-                update.Require(CatalogueKeys.Groups, revision).Put(CatalogueKeys.Groups, changed.Write());
+            if (ReferenceEquals(changed, map))
+                return map;
+            await addConditions(map, update).ConfigureAwait(false);
+            update.Require(CatalogueKeys.Groups, revision).Put(CatalogueKeys.Groups, changed.Write());
             return changed;
         }
     }

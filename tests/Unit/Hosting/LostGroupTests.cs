@@ -236,6 +236,48 @@ public sealed class LostGroupTests
         Assert.True(await _node.BackupAsync(directory) is { Keys: 2, IncompleteTenants: [] });
     }
 
+    [Fact]
+    public async Task The_default_tenant_s_next_group_can_be_removed_before_a_rollback_which_then_takes_the_one_after_it()
+    {
+        await using var cluster = await StartAsync(lost: 1);
+        await _node.DefaultTenant.PutAsync("k", "old");
+        var directory = cluster.DirectoryOf(0) + "-backups";
+        await _node.BackupAsync(directory);
+        await StopAsync(cluster);
+        await GiveUpAsync(cluster);
+
+        await _node.Groups.RemoveAsync(2).WithPatience();
+        await _node.RestoreAsync(directory, new() { Replace = true });
+        await _node.Groups.RemoveAsync(1).WithPatience();
+        await Wait.UntilAsync(() => _node.DefaultKeys.RouteOfPartition(0).Group == 3);
+        Assert.Equal("old", (await _node.DefaultTenant.GetAsync("k"))?.Text);
+    }
+
+    [Fact]
+    public async Task Neither_the_default_tenant_s_lost_group_nor_its_next_one_is_removed_during_its_rollback()
+    {
+        await using var cluster = await StartAsync(lost: 1);
+        for (var i = 0; i < 6; i++)
+            await _node.DefaultTenant.PutAsync($"k{i}", new string('v', 500_000));
+        var directory = cluster.DirectoryOf(0) + "-backups";
+        await _node.BackupAsync(directory);
+        await StopAsync(cluster);
+        await GiveUpAsync(cluster);
+
+        var rollback = _node.RestoreAsync(directory, new() { Replace = true, MaxBytesPerSecond = 1_000_000 });
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(1), default);
+        foreach (var group in new[] { 1u, 2u })
+        {
+            var refusal = await Assert.ThrowsAnyAsync<RaftKvException>(() => _node.Groups.RemoveAsync(group).WithPatience());
+            Assert.Contains("restore", refusal.Message, StringComparison.Ordinal);
+        }
+
+        await rollback;
+        await _node.Groups.RemoveAsync(1).WithPatience();
+        await Wait.UntilAsync(() => _node.DefaultKeys.RouteOfPartition(0).Group == 2);
+        Assert.Equal(500_000, (await _node.DefaultTenant.GetAsync("k0"))?.Value.Length);
+    }
+
     [Theory]
     [InlineData(1u, 2u)]
     [InlineData(2u, 1u)]

@@ -119,7 +119,9 @@ internal static class GroupRestoreCommand
             Console.Out.WriteLine($"dropped tenant {tenant.Name}");
         }
 
-        foreach (var tenants in plan.Tenants.Where(t => t.Point is not null).GroupBy(t => t.Point!.Id, t => t.Name))
+        // The default tenant counts as lost until its group is removed, so a repetition would roll it back again.
+        var byPoint = plan.Tenants.Where(t => t.Point is not null).GroupBy(t => t.Point!.Id, t => t.Name);
+        foreach (var tenants in byPoint.OrderBy(names => names.Contains(TenantRecord.Default)))
         {
             using var signals = new TerminationSignals();
             try
