@@ -73,7 +73,9 @@ internal sealed partial class OtherClusters(BackupDirectory first, ArchiveOption
 
     private static HashSet<string> NamesOf(BackupDirectory directory) => [.. directory.Backups.Select(b => b.Name)];
 
-    private bool IsOld(IEnumerable<BackupMoment> chain) => chain.All(m => backup.Clock.GetUtcNow() - m.Header.Time - Grace >= options.Keep);
+    /// <summary>The outage before a recovery does not count, because the operator needs these backups afterwards.</summary>
+    private bool IsOld(IEnumerable<BackupMoment> chain) =>
+        backup.Clock.GetUtcNow() - chain.Select(m => m.Header.Time).Append(backup.Life.RecoveredAt ?? default).Max() - Grace >= options.Keep;
 
     private async Task ReadNewHeadersAsync(CancellationToken cancellationToken)
     {

@@ -83,6 +83,25 @@ public sealed class OtherClustersTests
     }
 
     [Fact]
+    public async Task A_recovery_with_a_loss_keeps_the_earlier_files_for_a_day_also_after_a_long_outage()
+    {
+        var old = new ArchivingNodes(_clock, _places, ArchiveBucket.Url);
+        await old.RunAsync(3, old.Start("n1"));
+        _clock.Advance(TimeSpan.FromDays(3));
+        var life = new ClusterLife(_clock.GetUtcNow(), null, [new(_clock.GetUtcNow(), ulong.MaxValue, LacksData: true)]);
+        var recovered = new ArchivingNodes(_clock, _places, ArchiveBucket.Url) { Life = life };
+        recovered.Options = recovered.Options with { Keep = TimeSpan.FromHours(1) };
+        var keeper = recovered.Start("n1");
+        await recovered.RunAsync(1, keeper);
+        foreach (var (hours, chains) in new[] { (20, "n1:2 n1:3"), (6, "n1:3") })
+        {
+            _clock.Advance(TimeSpan.FromHours(hours));
+            await recovered.RunAsync(1, keeper);
+            Assert.Equal(chains, await recovered.DescribeChainsAsync());
+        }
+    }
+
+    [Fact]
     public async Task A_life_keeps_the_files_of_its_sibling()
     {
         var abandoned = new ArchivingNodes(_clock, _places, ArchiveBucket.Url) { Life = Recover() };

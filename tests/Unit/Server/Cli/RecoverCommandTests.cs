@@ -37,6 +37,13 @@ public sealed class RecoverCommandTests
             Assert.Matches($"is behind .*'{Regex.Escape(TimeText.Exact(missed.Time))}'", line);
         }
 
+        // Only the meta group lags, so a restore would lose writes.
+        var metaEnd = current.Held[0] with { Time = current.Held[0].Time - 1000 };
+        var mixed = current with { Held = [metaEnd, .. current.Held.Skip(1).Select(end => end with { Time = end.Time + 1000 })] };
+        Assert.Matches("^n is behind the backups in group 0: .* n has later entries in group 1, 2.$", (await CompareAsync(mixed)).Lines[0]);
+        Assert.EndsWith("is later than its data.", (await CompareAsync(lagging with { Held = [metaEnd, .. lagging.Held.Skip(1)] })).Lines[0],
+            StringComparison.Ordinal);
+
         // A corrected clock can leave the log time of a data group far behind that of the meta group.
         var skewed = await CompareAsync(current with { Lives = current.Lives!.EndAt(1) });
         Assert.Equal((false, current.Held[0].Time), (skewed.IsSurvivorBehind, skewed.Lives.Lives[^1].Until.ToUnixTimeMilliseconds()));
@@ -68,5 +75,27 @@ public sealed class RecoverCommandTests
         }
 
         Task<ArchiveComparison> CompareAsync(SurvivorReport report) => ArchiveComparison.RunAsync(backups, "n", report, null, default);
+    }
+
+    [Fact]
+    public async Task Restore_points_behind_a_missing_file_and_clusters_that_were_restored_from_this_one_are_named()
+    {
+        await using var cluster = new TestCluster(1, o => (o.ArchiveDirectory, o.ArchiveInterval) =
+            (Directory.CreateDirectory(o.DataDirectory + ".backups").FullName, TimeSpan.FromSeconds(1)));
+        await cluster.StartAllAsync();
+        var backups = cluster.DirectoryOf(0) + ".backups";
+        await Wait.UntilAsync(() => Directory.GetFiles(backups, "*.raftkv").Length >= 3);
+        await cluster.StopAsync(0);
+        var (survivor, files) = (await SurvivorRecovery.Open(cluster.DirectoryOf(0)).InspectAsync(default), Directory.GetFiles(backups, "*.raftkv"));
+        await using (var restored = new TestCluster(1))
+        {
+            await restored.StartAllAsync();
+            await restored[0].RestoreAsync(backups);
+            await restored[0].BackupAsync(backups);
+        }
+
+        File.Delete(files.Order(StringComparer.Ordinal).ElementAt(1));
+        var lines = (await ArchiveComparison.RunAsync(backups, "n", survivor, null, default)).Lines;
+        Assert.Matches("^n has all of .*Another branch .* was restored from it.*A file could not be compared", string.Concat(lines));
     }
 }
