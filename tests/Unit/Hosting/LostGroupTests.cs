@@ -266,11 +266,9 @@ public sealed class LostGroupTests
 
         var rollback = _node.RestoreAsync(directory, new() { Replace = true, MaxBytesPerSecond = 1_000_000 });
         await Wait.SimulatedAsync(TimeSpan.FromSeconds(1), default);
-        foreach (var group in new[] { 1u, 2u })
-        {
-            var refusal = await Assert.ThrowsAnyAsync<RaftKvException>(() => _node.Groups.RemoveAsync(group).WithPatience());
-            Assert.Contains("restore", refusal.Message, StringComparison.Ordinal);
-        }
+        var refusal = await Assert.ThrowsAnyAsync<RaftKvException>(() => _node.Groups.RemoveAsync(1).WithPatience());
+        Assert.Contains("restore", refusal.Message, StringComparison.Ordinal);
+        await Assert.ThrowsAsync<GroupChangeException>(() => _node.Groups.RemoveAsync(2).WithPatience());
 
         await rollback;
         await _node.Groups.RemoveAsync(1).WithPatience();

@@ -85,7 +85,8 @@ internal sealed class BackupChoice(BackupDirectory directory, RestoreOptions wan
 
         return found.Count > 0 || left.Count == 0 ? found
             : throw new BackupChoiceException($"{directory.Path} has no backup with all keys of tenant {left.Min(StringComparer.Ordinal)}; "
-                + "if no other place has one, use 'raftkv tenant drop' and 'raftkv group remove'");
+                + $"try {clusterOption} or another place, or else save the remaining keys with 'raftkv backup', "
+                + "and use 'raftkv tenant drop' and 'raftkv group remove'");
     }
 
     /// <summary>Removes the last of the earlier moments and returns it, unless it is damaged or a better one may be.</summary>

@@ -1,5 +1,4 @@
 using System.Text.Json;
-using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
 using RaftKv.Engine.Encryption;
 using RaftKv.Hosting;
@@ -30,18 +29,13 @@ internal sealed record ArchiveComparison(bool IsSurvivorBehind, LivesRecord Live
             var next = new ClusterLife(DateTimeOffset.MaxValue, cluster: "", lives.Lives);
             var (own, later) = (moments.FindAll(next.Has), moments.FindAll(m => !next.Has(m) && IsSuccessor(m, survivor)));
             var cuts = await FindLackingCutsAsync(directory, own, survivor, master, cancellation);
-            List<CutComparison> missed = [];
-            foreach (var last in later.GroupBy(m => (m.Life.Id, m.Header.IsPartial), (_, same) => same.Last()))
-                missed.Add(CutComparison.Of(survivor, last, await directory.ReadTenantsAsync(last, master, cancellation)));
             var others = ClusterLife.FindBranches(moments).Select(branch => branch[^1]).Except([.. own, .. later]);
             var restored = directory.Moments.Where(m => m.Header.Source?.Ancestors?.Contains(survivor.BackupCluster) == true);
             var unusable = directory.Backups.Where(b => b.Header is null).TakeLast(3).Select(b => b.Problem).Append(gap).OfType<string>();
             List<string> lines =
             [
-                .. missed.Select(cut => cut.Ahead.Count == 0
-                    ? $"{node} is behind the backups: {Describe(cut.Moment)} is later than its data."
-                    : DescribeLag(cut with { Lacking = [NodeConfiguration.MetaGroup, .. cut.Lacking] }, node)),
-                .. cuts.Select(cut => DescribeLag(cut, node)),
+                .. later.GroupBy(m => (m.Life.Id, m.Header.IsPartial), (_, same) => DescribeMissed(same.Last(), node, survivor)),
+                .. cuts.Select(cut => $"{node} is behind the backups in group {string.Join(", ", cut.Groups)}: {Describe(cut.Moment)} has more."),
                 .. own.TakeLast(later.Count + cuts.Count == 0 ? 1 : 0).Select(m => DescribeLast(m, node, survivor)),
                 .. others.Select(m => $"Another branch of the cluster's history ends with {Describe(m)}."),
                 .. restored.GroupBy(m => m.Header.Cluster).Select(cluster => "Another branch of the cluster's history is cluster "
@@ -62,9 +56,12 @@ internal sealed record ArchiveComparison(bool IsSurvivorBehind, LivesRecord Live
         + $"{(moment.Header.IsPartial ? "; only some tenants" : "")}"
         + $"{(moment.Header.LostGroups is { } lost ? $"; without the keys of group {string.Join(", ", lost)}" : "")})";
 
-    private static string DescribeLag(CutComparison cut, string node) =>
-        $"{node} is behind the backups in group {string.Join(", ", cut.Lacking)}: {Describe(cut.Moment)} has more."
-        + (cut.Ahead.Count == 0 ? "" : $" {node} has later entries in group {string.Join(", ", cut.Ahead)}.");
+    /// <summary>The logs do not show whether an entry after a missed restore point is a write, so the operator has to decide then.</summary>
+    private static string DescribeMissed(BackupMoment missed, string node, SurvivorReport survivor) =>
+        $"{node} is behind the backups: {Describe(missed)} " + (survivor.Held.All(end => end.Time < missed.ClusterTime.ToUnixTimeMilliseconds())
+            ? "is later than its data."
+            : $"has changes that it lacks. {node} also has later entries. If it is an old copy that was started, these are of its start, and the "
+                + "restore point is better. If it was in service until then, a restore would lose its last writes.");
 
     /// <summary>Describes the last restore point, if no position shows that the survivor is behind it.</summary>
     private static string DescribeLast(BackupMoment last, string node, SurvivorReport survivor) =>
@@ -90,18 +87,31 @@ internal sealed record ArchiveComparison(bool IsSurvivorBehind, LivesRecord Live
     /// <summary>
     /// The meta group can be ahead of the others. Only a backup of all tenants and all groups takes the place of the earlier ones.
     /// </summary>
-    private static async Task<List<CutComparison>> FindLackingCutsAsync(
+    private static async Task<List<(BackupMoment Moment, List<uint> Groups)>> FindLackingCutsAsync(
         BackupDirectory directory, List<BackupMoment> own, SurvivorReport survivor, MasterKey? master, CancellationToken cancellation)
     {
-        List<CutComparison> found = [];
+        List<(BackupMoment Moment, List<uint> Groups)> found = [];
         var sinceWhole = own.Skip(own.FindLastIndex(m => m.Header is { IsPartial: false, LostGroups: null }));
         foreach (var last in sinceWhole.Reverse().DistinctBy(m => m.Header.IsPartial ? m.Backup.Name : string.Join(' ', m.Header.LostGroups ?? [])))
         {
-            var cut = CutComparison.Of(survivor, last, await directory.ReadTenantsAsync(last, master, cancellation));
-            if (cut.Lacking.Except(found.SelectMany(newer => newer.Lacking)).Any())
-                found.Add(cut);
+            if (FindLackingGroups(survivor, await directory.ReadTenantsAsync(last, master, cancellation)) is var groups
+                && groups.Except(found.SelectMany(cut => cut.Groups)).Any())
+                found.Add((last, groups));
         }
 
         return found;
+    }
+
+    /// <summary>The cut of a backup is an entry in the log of each group.</summary>
+    private static List<uint> FindLackingGroups(SurvivorReport survivor, IReadOnlyList<BackupTenant> tenants)
+    {
+        // The default tenant lies in the data group with the lowest number.
+        var first = survivor.Held.Skip(1).Select(end => end.Group).Concat(survivor.Lost).Min();
+        var cuts = tenants.SelectMany(tenant => tenant.Partitions.Zip(
+            tenant.ReadRecord()?.Partitions ?? [default], (saved, placed) => (Group: saved.Number == 0 ? first : placed.Group, Saved: saved)));
+        var lacking = cuts.Where(cut => !cut.Saved.IsLost).Where(cut => survivor.Lost.Contains(cut.Group)
+            ? cut.Saved.Keys > 0
+            : survivor.Held.Any(end => end.Group == cut.Group && end.Time < cut.Saved.LogTime));
+        return [.. lacking.Select(cut => cut.Group).Distinct().Order()];
     }
 }

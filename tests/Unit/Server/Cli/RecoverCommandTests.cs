@@ -40,7 +40,7 @@ public sealed class RecoverCommandTests
         // Only the meta group lags, so a restore would lose writes.
         var metaEnd = current.Held[0] with { Time = current.Held[0].Time - 1000 };
         var mixed = current with { Held = [metaEnd, .. current.Held.Skip(1).Select(end => end with { Time = end.Time + 1000 })] };
-        Assert.Matches("^n is behind the backups in group 0: .* n has later entries in group 1, 2.$", (await CompareAsync(mixed)).Lines[0]);
+        Assert.Matches("^n is behind the backups: .* n also has later entries", (await CompareAsync(mixed)).Lines[0]);
         Assert.EndsWith("is later than its data.", (await CompareAsync(lagging with { Held = [metaEnd, .. lagging.Held.Skip(1)] })).Lines[0],
             StringComparison.Ordinal);
 
