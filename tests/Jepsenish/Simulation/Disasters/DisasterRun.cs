@@ -22,6 +22,7 @@ internal sealed class DisasterRun : IWholeRun
     private readonly Site _site;
     private readonly TenantHistory[] _tenants;
     private readonly Procedures _procedures;
+    private readonly bool _givesUp;
 
     // The product does not draw from it, so a seed keeps its steps when the product changes.
     private readonly Random _plan;
@@ -34,6 +35,7 @@ internal sealed class DisasterRun : IWholeRun
         _findings = new Findings(Trace);
         _site = new Site(_simulator, Trace, founders: _plan.OneIn(5) ? 1 : 3, groups: _plan.Next(2, 4));
         _site.FoundingLevel = seed % 3 == 1 ? RevisionClock.Level - 1 : null;
+        _givesUp = seed % 2 == 0;
         _tenants = [.. Tenants.Select(name => new TenantHistory(name, _simulator.Scheduler, _findings))];
         _procedures = new Procedures(_simulator, Trace, _site, _tenants, _plan);
     }
@@ -60,6 +62,8 @@ internal sealed class DisasterRun : IWholeRun
         // Each later disaster would need a floor too.
         if (_plan.OneIn(4))
             await TakeAsync(Step.RecoverAhead, callers);
+        else if (_givesUp)
+            await TakeAsync(Step.GiveUp, callers);
         await _site.SwitchOffAsync(_ => true);
         await _site.EndAsync(kills: true);
         if (!_plan.OneIn(4))

@@ -28,11 +28,11 @@ internal sealed class Procedures(Simulator simulator, RunTrace trace, Site site,
     /// <summary>Returns a step that has to come before this one; null if there is none.</summary>
     public Step? FindPrerequisite(Step step) => step switch
     {
-        Step.Rollback or Step.Restore when _backups is [] => Step.Backup,
+        Step.Rollback or Step.Restore or Step.GiveUp when _backups is [] => Step.Backup,
         Step.PutBack when _copies is [] => Step.Restart,
         Step.RecoverEarlier when _losses is [] => Step.LoseNode,
-        Step.LoseNode or Step.Recover when site.Nodes.Count < 3 => Step.Grow,
-        Step.LoseNode or Step.Restart or Step.RecoverAhead when !site.IsComplete => Step.Grow,
+        Step.LoseNode or Step.Recover or Step.GiveUp when site.Nodes.Count < 3 => Step.Grow,
+        Step.LoseNode or Step.Restart or Step.RecoverAhead or Step.GiveUp when !site.IsComplete => Step.Grow,
         Step.Return when site.HasLoneFounder => Step.Grow,
         Step.Return when FindReturnable() is [] =>
             site.Nodes.Count < 4 ? Step.Grow : plan.Pick([Step.Restore, Step.Rebuild, Step.Recover, Step.PutBack]),
@@ -55,6 +55,7 @@ internal sealed class Procedures(Simulator simulator, RunTrace trace, Site site,
         Step.Abandon => AbandonAsync(),
         Step.RestoreNewest => RestoreNewestAsync(),
         Step.RecoverAhead => RecoverAheadAsync(),
+        Step.GiveUp => GiveUpAsync(),
         _ => site.ReturnAsync(PickRecent(FindReturnable())),
     };
 
@@ -171,6 +172,22 @@ internal sealed class Procedures(Simulator simulator, RunTrace trace, Site site,
     {
         trace.Add($"operator: rolls {tenant.Name} back to {backup}");
         await node.RestoreAsync(backup, new() { Tenants = [tenant.Name], Replace = true }).WithPatience();
+    }
+
+    private async Task GiveUpAsync()
+    {
+        var (backup, loss) = (Ambient.Random.Pick(_backups), new GroupLoss(site, trace));
+        await loss.LeaveSingleReplicasAsync();
+        if (Ambient.Random.OneIn(2))
+            await BeginAnyMoveAsync();
+        await SleepAsync(0, 100);
+        await loss.LoseNodeAsync();
+        var began = Now;
+        foreach (var name in await loss.RestoreAsync(backup.Item))
+        {
+            var tenant = tenants.Single(history => history.Name == name);
+            tenant.OnRolledBack(backup.Moments[tenant][0], began);
+        }
     }
 
     private async Task RestartAsync()

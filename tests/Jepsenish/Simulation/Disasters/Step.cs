@@ -43,6 +43,9 @@ internal enum Step
     /// <summary>The cluster runs once under a clock that is ahead. Later it is lost, and a copy is recovered.</summary>
     RecoverAhead,
 
+    /// <summary>A node with the only replicas of some groups is lost and given up. Their tenants are rolled back.</summary>
+    GiveUp,
+
     /// <summary>Another cluster, whose data exceeds one node, is lost and restored.</summary>
     Overflow,
 }
