@@ -270,6 +270,9 @@ internal sealed class SurvivorRecovery
     {
         var (runtime, self, held) = (node.Runtime, _identity.Number, logs.Held.Select(h => h.Group).ToHashSet());
         await AwaitAppliedAsync(runtime, cancellationToken).ConfigureAwait(false);
+        // No keeper runs, and a group that begins empty waits for its feature level. An upgrade that is half done cannot go on.
+        runtime.SetFeatureLevel(runtime.Meta.FeatureLevel);
+        runtime.OnUpgradeStalled();
         var catalogue = new Catalogue(runtime, RequestTimeout);
         var record = (await catalogue.ReadAsync(CatalogueKeys.Members, MembersRecord.Read, cancellationToken).ConfigureAwait(false))?.Record
             ?? MembersRecord.Of(runtime.Members);

@@ -136,6 +136,12 @@ public sealed class LostGroupTests
         var backups = await BackupDirectory.OpenAsync(new BackupPlaces(new PhysicalFileSystem()).ForReading(directory), default);
         var found = await new BackupChoice(backups, new() { Tenants = ["a", "b", "new", "sound"] }, "", "").FindLastWholeAsync(null, default);
         Assert.Equal([(after.Time, "sound"), (single.Time, "b"), (whole.Time, "a")], found.Select(f => (f.Header.Time, f.Tenants.Single().Name)));
+
+        // The place can be the wrong one, so the command drops nothing by itself.
+        File.Delete(whole.File!);
+        backups = await BackupDirectory.OpenAsync(new BackupPlaces(new PhysicalFileSystem()).ForReading(directory), default);
+        await Assert.ThrowsAsync<BackupChoiceException>(
+            () => new BackupChoice(backups, new() { Tenants = ["a"] }, "", "").FindLastWholeAsync(null, default));
     }
 
     [Fact]
@@ -503,6 +509,29 @@ public sealed class LostGroupTests
         Assert.Single((await _node.Transactions.ListAsync()).Abandoned!);
     }
 
+    /// <summary>The groups that the survivor lacks begin empty, and take commands only when they have the cluster's feature level.</summary>
+    [Theory]
+    [InlineData("transaction")]
+    [InlineData("rollback")]
+    public async Task A_survivor_ends_an_operation_that_has_a_part_in_a_group_which_it_lacks(string operation)
+    {
+        await using var cluster = await StartAsync(lost: 1);
+        await CreateAsync("shop", 1, 2);
+        var (votes, (shop, _)) = (await ReserveVotesAsync(), await Parts.Catalogue.GetTenantAsync("shop", default));
+        var note = new RestoreRecord(900, ["shop"], [new(900, 1), new(901, 2)])
+        {
+            Replaced = [new(1, shop.Partitions[0].Number, 900), new(2, shop.Partitions[1].Number, 901)], IsCommitted = true, Order = 1,
+        };
+        // The cluster cannot end the operation without the node of group 2.
+        await cluster.StopAsync((int)_node.Runtime.Groups.Find(2)!.Replicas[0] - 1);
+        _node = cluster[_victim];
+        await (operation == "transaction" ? VoteAsync(new PartitionRoute(1, shop.Partitions[0].Number), votes, "k"u8.ToArray())
+            : Parts.Catalogue.TryWriteAsync(new CatalogueUpdate().Put(note.Key, note.Write()), default));
+        await cluster.StopAsync(_victim);
+
+        Assert.Equal(["shop"], await SurvivorRecovery.Open(cluster.DirectoryOf(_victim)).RunAsync(acceptsLoss: true));
+    }
+
     [Fact]
     public async Task Transactions_are_abandoned_only_after_the_upgrade()
     {
@@ -645,9 +674,11 @@ public sealed class LostGroupTests
     }
 
     /// <summary>Prepares a write in the group of a tenant, like a coordinator that dies afterwards.</summary>
-    private async Task VoteAsync(string tenant, VoteId[] votes, byte[] key)
+    private async Task VoteAsync(string tenant, VoteId[] votes, byte[] key) =>
+        await VoteAsync((await Parts.Descriptions.ListPartitionsAsync(tenant, default))[0].Route, votes, key);
+
+    private async Task VoteAsync(PartitionRoute route, VoteId[] votes, byte[] key)
     {
-        var route = (await Parts.Descriptions.ListPartitionsAsync(tenant, default))[0].Route;
         var vote = votes[route.Group - 1];
         await WriteAsync(route, into =>
         {

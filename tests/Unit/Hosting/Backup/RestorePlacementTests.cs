@@ -59,6 +59,30 @@ public sealed class RestorePlacementTests
     }
 
     [Fact]
+    public async Task A_whole_backup_without_the_size_of_its_indexes_returns_to_its_former_groups_if_room_is_short()
+    {
+        using var backup = new MemoryStream();
+        await using (var old = await StartAsync(options => (options.FoundingLevel, options.ManualUpgrade) = (6, true)))
+        {
+            foreach (var name in new[] { "a", "b" })
+            {
+                var tenant = await old[0].Tenants.CreateAsync(name);
+                await old[0].Tenants.MoveAsync(name, 0, 3);
+                await Task.WhenAll(Enumerable.Range(0, Keys).Select(async i => await tenant.PutAsync($"{i}", new string('v', KeyBytes))));
+            }
+
+            await old[0].BackupAsync(backup);
+        }
+
+        await using var cluster = await StartAsync();
+        for (var i = 0; i < 3; i++)
+            Leave(cluster[i], TenantBytes);
+        backup.Position = 0;
+        await cluster[0].RestoreAsync(backup);
+        Assert.Equal([3u, 3u], await cluster[0].Tenants.ListAsync().Where(t => t.Keys > 0).Select(t => t.Groups[0]).ToListAsync());
+    }
+
+    [Fact]
     public async Task A_split_tenant_gets_the_partitions_that_it_had()
     {
         await using var cluster = await StartAsync();
