@@ -25,10 +25,13 @@ internal sealed record ArchiveComparison(bool IsSurvivorBehind, LivesRecord Live
             var moments = FindMoments(directory, survivor.BackupCluster);
             var gap = directory.Moments.Last(m => m.Header.Cluster == survivor.BackupCluster).Problem;
             // The backups tell exactly whether a data group lags. Its log time can be behind for other reasons.
-            var lives = survivor.WasInterrupted || gap is not null ? survivor.Lives! : survivor.Lives!.EndAt(survivor.Held[0].Time);
+            var lives = survivor.WasInterrupted ? survivor.Lives! : survivor.Lives!.EndAt(survivor.Held[0].Time);
             var next = new ClusterLife(DateTimeOffset.MaxValue, cluster: "", lives.Lives);
             var (own, later) = (moments.FindAll(next.Has), moments.FindAll(m => !next.Has(m) && IsSuccessor(m, survivor)));
-            var cuts = await FindLackingCutsAsync(directory, own, survivor, master, cancellation);
+            var lacksOwn = (await FindLackingCutsAsync(directory, own, survivor, master, cancellation)).Count > 0;
+            // A rollback needs the newest restore point, also if the meta group has missed it.
+            var cuts = await FindLackingCutsAsync(
+                directory, moments.FindAll(m => next.Has(m) || m.Life.Id == lives.Lives[^1].Id), survivor, master, cancellation);
             var others = ClusterLife.FindBranches(moments).Select(branch => branch[^1]).Except([.. own, .. later]);
             var restored = directory.Moments.Where(m => m.Header.Source?.Ancestors?.Contains(survivor.BackupCluster) == true);
             var unusable = directory.Backups.Where(b => b.Header is null).TakeLast(3).Select(b => b.Problem).Append(gap).OfType<string>();
@@ -43,7 +46,9 @@ internal sealed record ArchiveComparison(bool IsSurvivorBehind, LivesRecord Live
                 .. unusable.Select(problem => $"A file could not be compared: {problem}."),
             ];
             var highest = own.Concat(later).Select(m => m.Header.HighestRevision).DefaultIfEmpty().Max();
-            return new(later.Count + cuts.Count > 0, cuts.Count > 0 ? lives.WithLoss() : lives, highest, lines);
+            // The life must not continue restore points that were not compared.
+            lives = gap is null ? lives : survivor.Lives!;
+            return new(later.Count + cuts.Count > 0, lacksOwn ? lives.WithLoss() : lives, highest, lines);
         }
         catch (Exception e) when (ChosenBackup.IsUnreadable(e) || e is JsonException)
         {
@@ -88,10 +93,10 @@ internal sealed record ArchiveComparison(bool IsSurvivorBehind, LivesRecord Live
     /// The meta group can be ahead of the others. Only a backup of all tenants and all groups takes the place of the earlier ones.
     /// </summary>
     private static async Task<List<(BackupMoment Moment, List<uint> Groups)>> FindLackingCutsAsync(
-        BackupDirectory directory, List<BackupMoment> own, SurvivorReport survivor, MasterKey? master, CancellationToken cancellation)
+        BackupDirectory directory, List<BackupMoment> all, SurvivorReport survivor, MasterKey? master, CancellationToken cancellation)
     {
         List<(BackupMoment Moment, List<uint> Groups)> found = [];
-        var sinceWhole = own.Skip(own.FindLastIndex(m => m.Header is { IsPartial: false, LostGroups: null }));
+        var sinceWhole = all.Skip(all.FindLastIndex(m => m.Header is { IsPartial: false, LostGroups: null }));
         foreach (var last in sinceWhole.Reverse().DistinctBy(m => m.Header.IsPartial ? m.Backup.Name : string.Join(' ', m.Header.LostGroups ?? [])))
         {
             if (FindLackingGroups(survivor, await directory.ReadTenantsAsync(last, master, cancellation)) is var groups

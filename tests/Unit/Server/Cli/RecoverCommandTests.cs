@@ -33,14 +33,17 @@ public sealed class RecoverCommandTests
         var partial = current with { Held = [current.Held[0]], Lost = [1, 2] };
         foreach (var report in new[] { lagging, partial, await SurvivorRecovery.Open(cluster.DirectoryOf(2)).InspectAsync(default) })
         {
-            var line = Assert.Single((await CompareAsync(report)).Lines);
-            Assert.Matches($"is behind .*'{Regex.Escape(TimeText.Exact(missed.Time))}'", line);
+            var lines = (await CompareAsync(report)).Lines;
+            Assert.All(lines, line => Assert.Matches($"is behind .*'{Regex.Escape(TimeText.Exact(missed.Time))}'", line));
+            Assert.Contains("in group 1:", lines[^1], StringComparison.Ordinal);
         }
 
         // Only the meta group lags, so a restore would lose writes.
         var metaEnd = current.Held[0] with { Time = current.Held[0].Time - 1000 };
         var mixed = current with { Held = [metaEnd, .. current.Held.Skip(1).Select(end => end with { Time = end.Time + 1000 })] };
-        Assert.Matches("^n is behind the backups: .* n also has later entries", (await CompareAsync(mixed)).Lines[0]);
+        Assert.Matches("^n is behind the backups: .* n also has later entries", Assert.Single((await CompareAsync(mixed)).Lines));
+        var both = await CompareAsync(mixed with { Held = [metaEnd, lagging.Held[1], mixed.Held[2]] });
+        Assert.Matches($"also has later entries.*in group 1: .*'{Regex.Escape(TimeText.Exact(missed.Time))}'", string.Concat(both.Lines));
         Assert.EndsWith("is later than its data.", (await CompareAsync(lagging with { Held = [metaEnd, .. lagging.Held.Skip(1)] })).Lines[0],
             StringComparison.Ordinal);
 
