@@ -28,27 +28,37 @@ internal sealed record ArchiveComparison(bool IsSurvivorBehind, LivesRecord Live
             var lives = survivor.WasInterrupted ? survivor.Lives! : survivor.Lives!.EndAt(survivor.Held[0].Time);
             var next = new ClusterLife(DateTimeOffset.MaxValue, cluster: "", lives.Lives);
             var (own, later) = (moments.FindAll(next.Has), moments.FindAll(m => !next.Has(m) && IsSuccessor(m, survivor)));
-            var lacksOwn = (await FindLackingCutsAsync(directory, own, survivor, master, cancellation)).Count > 0;
-            // A rollback needs the newest restore point, also if the meta group has missed it.
-            var cuts = await FindLackingCutsAsync(
-                directory, moments.FindAll(m => next.Has(m) || m.Life.Id == lives.Lives[^1].Id), survivor, master, cancellation);
+            var cuts = await FindLackingCutsAsync(directory, own, survivor, master, cancellation);
+            List<LackingCut> missed = [];
+            List<string?> unusable = [.. directory.Backups.Where(b => b.Header is null).TakeLast(3).Select(b => b.Problem), gap];
+            try
+            {
+                // A rollback needs the newest restore point, also if the meta group has missed it.
+                missed = await FindLackingCutsAsync(
+                    directory, later.FindAll(m => m.Life.Id == lives.Lives[^1].Id), survivor, master, cancellation);
+            }
+            catch (Exception e) when (StoredBackup.IsProblemOfFile(e))
+            {
+                unusable.Add(e.Message.TrimEnd('.'));
+            }
+
             var others = ClusterLife.FindBranches(moments).Select(branch => branch[^1]).Except([.. own, .. later]);
             var restored = directory.Moments.Where(m => m.Header.Source?.Ancestors?.Contains(survivor.BackupCluster) == true);
-            var unusable = directory.Backups.Where(b => b.Header is null).TakeLast(3).Select(b => b.Problem).Append(gap).OfType<string>();
             List<string> lines =
             [
                 .. later.GroupBy(m => (m.Life.Id, m.Header.IsPartial), (_, same) => DescribeMissed(same.Last(), node, survivor)),
-                .. cuts.Select(cut => $"{node} is behind the backups in group {string.Join(", ", cut.Groups)}: {Describe(cut.Moment)} has more."),
+                .. missed.Concat(cuts.Where(cut => cut.AddsTo(missed)))
+                    .Select(cut => $"{node} is behind the backups in group {string.Join(", ", cut.Groups)}: {Describe(cut.Moment)} has more."),
                 .. own.TakeLast(later.Count + cuts.Count == 0 ? 1 : 0).Select(m => DescribeLast(m, node, survivor)),
                 .. others.Select(m => $"Another branch of the cluster's history ends with {Describe(m)}."),
                 .. restored.GroupBy(m => m.Header.Cluster).Select(cluster => "Another branch of the cluster's history is cluster "
                     + $"{PrintableText.Of(cluster.Key)}, which was restored from it; it ends at {TimeText.Of(cluster.Last().Header.Time)}."),
-                .. unusable.Select(problem => $"A file could not be compared: {problem}."),
+                .. unusable.OfType<string>().Select(problem => $"A file could not be compared: {problem}."),
             ];
             var highest = own.Concat(later).Select(m => m.Header.HighestRevision).DefaultIfEmpty().Max();
             // The life must not continue restore points that were not compared.
             lives = gap is null ? lives : survivor.Lives!;
-            return new(later.Count + cuts.Count > 0, lacksOwn ? lives.WithLoss() : lives, highest, lines);
+            return new(later.Count + cuts.Count > 0, cuts.Count > 0 ? lives.WithLoss() : lives, highest, lines);
         }
         catch (Exception e) when (ChosenBackup.IsUnreadable(e) || e is JsonException)
         {
@@ -92,16 +102,16 @@ internal sealed record ArchiveComparison(bool IsSurvivorBehind, LivesRecord Live
     /// <summary>
     /// The meta group can be ahead of the others. Only a backup of all tenants and all groups takes the place of the earlier ones.
     /// </summary>
-    private static async Task<List<(BackupMoment Moment, List<uint> Groups)>> FindLackingCutsAsync(
+    private static async Task<List<LackingCut>> FindLackingCutsAsync(
         BackupDirectory directory, List<BackupMoment> all, SurvivorReport survivor, MasterKey? master, CancellationToken cancellation)
     {
-        List<(BackupMoment Moment, List<uint> Groups)> found = [];
+        List<LackingCut> found = [];
         var sinceWhole = all.Skip(all.FindLastIndex(m => m.Header is { IsPartial: false, LostGroups: null }));
         foreach (var last in sinceWhole.Reverse().DistinctBy(m => m.Header.IsPartial ? m.Backup.Name : string.Join(' ', m.Header.LostGroups ?? [])))
         {
-            if (FindLackingGroups(survivor, await directory.ReadTenantsAsync(last, master, cancellation)) is var groups
-                && groups.Except(found.SelectMany(cut => cut.Groups)).Any())
-                found.Add((last, groups));
+            var cut = new LackingCut(last, FindLackingGroups(survivor, await directory.ReadTenantsAsync(last, master, cancellation)));
+            if (cut.AddsTo(found))
+                found.Add(cut);
         }
 
         return found;
@@ -118,5 +128,13 @@ internal sealed record ArchiveComparison(bool IsSurvivorBehind, LivesRecord Live
             ? cut.Saved.Keys > 0
             : survivor.Held.Any(end => end.Group == cut.Group && end.Time < cut.Saved.LogTime));
         return [.. lacking.Select(cut => cut.Group).Distinct().Order()];
+    }
+
+    /// <summary>A restore point, and the groups in which the survivor lacks its cut.</summary>
+    private sealed record LackingCut(BackupMoment Moment, List<uint> Groups)
+    {
+        /// <summary>True if some group is not named with a newer backup of all tenants.</summary>
+        public bool AddsTo(List<LackingCut> newer) =>
+            Groups.Except(newer.Where(cut => !cut.Moment.Header.IsPartial).SelectMany(cut => cut.Groups)).Any();
     }
 }

@@ -81,6 +81,29 @@ public sealed class RecoverCommandTests
     }
 
     [Fact]
+    public async Task A_missed_backup_that_is_partial_or_damaged_hides_no_earlier_one()
+    {
+        await using var cluster = new TestCluster(1);
+        await cluster.StartAllAsync();
+        var backups = cluster.DirectoryOf(0) + ".backups";
+        var whole = await cluster[0].BackupAsync(backups);
+        await Wait.SimulatedAsync(TimeSpan.FromSeconds(10), default);
+        var partial = await cluster[0].BackupAsync(backups, new() { Tenants = ["default"] });
+        await cluster.StopAsync(0);
+        var survivor = await SurvivorRecovery.Open(cluster.DirectoryOf(0)).InspectAsync(default);
+        survivor = survivor with { Held = [.. survivor.Held.Select(end => end with { Time = end.Time - (end.Group == 0 ? 5_000 : 20_000) })] };
+        var earlier = $"in group 1: the restore point '{Regex.Escape(TimeText.Exact(whole.Time))}'";
+        Assert.Matches($"in group 1: .*only some tenants.*{earlier}", await DescribeAsync());
+
+        // Only the header stays: 16 bytes, its JSON, and a checksum.
+        var bytes = await File.ReadAllBytesAsync(partial.File!);
+        await File.WriteAllBytesAsync(partial.File!, bytes[..(20 + BitConverter.ToInt32(bytes, 12))]);
+        Assert.Matches($"{earlier}.*could not be compared", await DescribeAsync());
+
+        async Task<string> DescribeAsync() => string.Concat((await ArchiveComparison.RunAsync(backups, "n", survivor, null, default)).Lines);
+    }
+
+    [Fact]
     public async Task Restore_points_behind_a_missing_file_and_clusters_that_were_restored_from_this_one_are_named()
     {
         await using var cluster = new TestCluster(1, o => (o.ArchiveDirectory, o.ArchiveInterval) =
