@@ -96,9 +96,9 @@ public sealed class ReleasedClientTests : IDisposable
         using var cluster = new RealCluster(_directory, RealCluster.BuiltServer());
         await cluster.StartAsync();
         Assert.True(await ClusterLevel.AwaitAsync(cluster, FeatureLevel.Current), "the cluster's feature level is not raised");
-        await RunAsync("put", "k", "saved");
+        await RunAsync("kv", "put", "k", "saved");
         await RunAsync("backup", backups);
-        await RunAsync("put", "k", "later");
+        await RunAsync("kv", "put", "k", "later");
         await RunAsync("restore", backups, "--replace", "--yes");
         await RunAsync("export", "--tenant", "default", "--output", export);
         Assert.Contains("saved", await File.ReadAllTextAsync(export), StringComparison.Ordinal);
