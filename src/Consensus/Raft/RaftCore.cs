@@ -252,8 +252,8 @@ public sealed class RaftCore
     }
 
     /// <summary>
-    /// Starts a leadership transfer (thesis 3.10). Proposals and lease reads stop until it succeeds or an election
-    /// timeout has passed.
+    /// Starts a leadership transfer (thesis 3.10). Proposals and lease reads stop until it succeeds, and for two
+    /// election timeouts at most.
     /// </summary>
     /// <returns>False if this replica does not lead or the target is not a voter.</returns>
     public bool TransferLeadership(ulong target, long now)

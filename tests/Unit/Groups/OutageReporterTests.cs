@@ -6,7 +6,7 @@ using Xunit;
 
 namespace RaftKv.Tests.Unit.Groups;
 
-/// <summary>Times that must not stop the lease clock.</summary>
+/// <summary>Which times stop the lease clock.</summary>
 public sealed class OutageReporterTests
 {
     private const int Commits = 12;
@@ -40,6 +40,43 @@ public sealed class OutageReporterTests
         Assert.False(node.Replica.Machine.MayHaveLocks());
         if (writes < Commits)
             Assert.Equal(node.Replica.Core.LastIndex, node.Replica.Core.AppliedIndex);
+    }
+
+    [Fact]
+    public void A_transfer_that_refuses_renewals_for_more_than_an_election_timeout_is_an_outage()
+    {
+        using var node = new ShardFixture(members: 3);
+        using var acquire = new PooledBuffer();
+        AcquireLockCommand.Encode(acquire, "lock"u8, "a"u8, 60_000, wait: false);
+        node.Connect(2);
+        node.Connect(3);
+        node.Hear(new AppendEntries
+        {
+            From = 2, To = 1, Term = 1, PreviousIndex = 0, PreviousTerm = 0, CommitIndex = 1,
+            Entries = [new LogEntry(1, 1, EntryKind.Command, 1_000_000, acquire.Span.ToArray())],
+        });
+        node.Run(5);
+        node.Hear(new TimeoutNow { From = 2, To = 1, Term = 1 });
+        node.Run(5);
+        node.Hear(new VoteResponse { From = 3, To = 1, Term = 2, IsGranted = true });
+        RunWithQuorum(500);
+        var (core, before) = (node.Replica.Core, node.Replica.Machine.LeaseClock?.Paused ?? 0);
+
+        // The target catches up late, and then stands still.
+        Assert.True(core.TransferLeadership(2, node.Replica.Now));
+        RunWithQuorum(250);
+        node.Hear(new AppendAccepted { From = 2, To = 1, Term = 2, MatchIndex = core.LastIndex });
+        RunWithQuorum(600);
+        Assert.InRange((node.Replica.Machine.LeaseClock?.Paused ?? 0) - before, 500, 650);
+
+        void RunWithQuorum(int milliseconds)
+        {
+            for (var passed = 0; passed < milliseconds; passed += 10)
+            {
+                node.Run(10);
+                node.Hear(new AppendAccepted { From = 3, To = 1, Term = 2, MatchIndex = node.Replica.Core.LastIndex });
+            }
+        }
     }
 
     [Fact]

@@ -151,7 +151,7 @@ internal sealed class OutageReporter(
         var timeouts = index >= core.CommitIndex ? TimeoutsPerCommit : 1;
         if (index != _progress.Index || index >= LastAwaitedIndex)
             _progress = (index, context.Now);
-        if (AcceptsRenewals(isHalted))
+        if (AcceptsRenewals(isHalted) && core.TransferTarget == 0)
             _workedAt = Math.Max(_workedAt, Math.Min(core.QuorumHeardAt, _progress.At + ((timeouts - 1) * _tolerated)));
     }
 

@@ -499,6 +499,8 @@ internal sealed class Leader
     {
         if (_transfer.Target != progress.Id || _transfer.IsTimeoutNowSent || progress.MatchIndex != Log.LastIndex || !CanCommit)
             return;
+        // The target's election ends this term in any case. An entry that is appended before that would make it fail too.
+        _transfer.Begin(progress.Id, _state.Now + _state.Options.ElectionTimeout);
         _transfer.IsTimeoutNowSent = true;
         _lease.EndForTerm();
         _state.SendInTerm(new TimeoutNow { From = _state.Self, To = progress.Id, Term = _state.Term });

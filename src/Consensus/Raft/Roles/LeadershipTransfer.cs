@@ -2,8 +2,8 @@ namespace RaftKv.Consensus.Raft;
 
 /// <summary>
 /// A leadership transfer in progress (thesis 3.10).
-/// Invariant: during a transfer there is no lease and proposals are refused. It ends with the leadership, or after an
-/// election timeout (RaftSafetyTests, TranscriptTests: transfer_target_unreachable).
+/// Invariant: during a transfer there is no lease and proposals are refused. It ends with the leadership, or an election
+/// timeout after its start or after TimeoutNow (RaftSafetyTests, TranscriptTests: transfer_target_unreachable).
 /// Invariant: a joint configuration that is committed during a transfer ends after it, also if the transfer fails
 /// (LeadershipTests).
 /// </summary>
