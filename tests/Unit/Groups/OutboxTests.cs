@@ -111,6 +111,26 @@ public class OutboxTests
     }
 
     [Fact]
+    public void A_short_answer_to_a_write_waits_for_room_and_keeps_its_place()
+    {
+        var transport = new RecordingTransport { Free = 0, Queued = 10_000, MaxFrameBytes = 1 << 20 };
+        var outbox = new PeerOutbox(transport, NullLogger.Instance);
+        // The peer repeats a read.
+        outbox.AddAnswer(2, 1, 1, ForwardAnswer.Done, new byte[10]);
+        outbox.Flush();
+        Assert.False(outbox.HasWaitingAnswers);
+        transport.Sent.Clear();
+
+        outbox.AddWriteAnswer(2, 1, 2, ForwardAnswer.Done, new byte[10]);
+        outbox.AddWriteAnswer(2, 1, 3, ForwardAnswer.Done, new byte[6000]);
+        outbox.Flush();
+        Assert.Empty(transport.Sent);
+        transport.Free = 10_000;
+        outbox.Flush();
+        Assert.Equal([(2UL, ForwardAnswer.Done, 10), (3UL, ForwardAnswer.Done, 6000)], Answers(transport));
+    }
+
+    [Fact]
     public void A_result_without_room_is_dropped_and_its_caller_is_told()
     {
         var transport = new RecordingTransport { Free = 10_000 };

@@ -67,8 +67,8 @@ internal sealed partial class PeerOutbox
     private const int BulkRaft = (int)FrameKind.QuestionAnswer + 1;
 
     /// <summary>
-    /// Answers up to this length are sent even if the transport's queue is full: without an answer the caller would
-    /// wait until its deadline.
+    /// Answers up to this length are collected even if the transport's queue is full, because leaving out their results would save
+    /// little.
     /// </summary>
     private const int SmallAnswer = 4096;
 
@@ -155,12 +155,13 @@ internal sealed partial class PeerOutbox
         if (length >= _transport.MaxFrameBytes || (!HasWaitingAnswersFor(peer) && HasRoom(peer, length)))
         {
             AddAnswer(peer, group, request, answer, result);
+            Peer(peer).HasCollectedWriteAnswer = true;
             return;
         }
 
         var frame = NewFrame(FrameKind.ForwardAnswer);
         ForwardCodec.WriteAnswer(frame, group, request, answer, result);
-        Peer(peer).WaitingAnswers.Enqueue(frame);
+        Peer(peer).WaitingAnswers.Add(frame);
         HasWaitingAnswers = true;
     }
 
@@ -197,8 +198,9 @@ internal sealed partial class PeerOutbox
         HasWaitingAnswers = false;
         foreach (var peer in _peers)
         {
+            var kept = 0;
             foreach (var (full, isBulk) in peer.Full)
-                Send(peer.Number, full, isBulk);
+                SendOrKeep(peer, full, isBulk, ref kept);
             peer.Full.Clear();
             for (var place = 0; place < peer.Open.Length; place++)
             {
@@ -206,11 +208,12 @@ internal sealed partial class PeerOutbox
                     continue;
                 peer.Open[place] = null;
                 if (frame.Length > 1)
-                    Send(peer.Number, frame, IsBulk(place));
+                    SendOrKeep(peer, frame, IsBulk(place), ref kept);
                 else
                     frame.Return();
             }
 
+            peer.HasCollectedWriteAnswer = false;
             SendWaitingAnswers(peer);
         }
     }
@@ -229,13 +232,27 @@ internal sealed partial class PeerOutbox
     /// <summary>Forgets a node that has left the cluster. Called between two turns, when no frame is open.</summary>
     public void Forget(ulong peer) => _peers.RemoveAll(p => p.Number == peer);
 
+    /// <summary>Other frames can have taken the room of a write's answer since it was added. It then waits before the later answers.</summary>
+    private void SendOrKeep(PeerFrames peer, PooledBuffer frame, bool isBulk, ref int kept)
+    {
+        if (peer.HasCollectedWriteAnswer && (FrameKind)frame.Span[0] == FrameKind.ForwardAnswer && (kept > 0 || MustWait(peer, frame)))
+            peer.WaitingAnswers.Insert(kept++, frame);
+        else
+            Send(peer.Number, frame, isBulk);
+    }
+
     private void SendWaitingAnswers(PeerFrames peer)
     {
-        // Without a connection the frames are lost, and the peer repeats its writes.
-        while (peer.WaitingAnswers.TryPeek(out var frame) && (!_transport.IsConnected(peer.Number) || HasRoom(peer.Number, 0, frame.Length, 0)))
-            Send(peer.Number, peer.WaitingAnswers.Dequeue(), isBulk: true);
-        HasWaitingAnswers |= peer.WaitingAnswers.Count > 0;
+        var (waiting, sent) = (peer.WaitingAnswers, 0);
+        while (sent < waiting.Count && !MustWait(peer, waiting[sent]))
+            Send(peer.Number, waiting[sent++], isBulk: true);
+        waiting.RemoveRange(0, sent);
+        HasWaitingAnswers |= waiting.Count > 0;
     }
+
+    /// <summary>Without a connection the frame is lost, and the peer repeats its writes.</summary>
+    private bool MustWait(PeerFrames peer, PooledBuffer frame) =>
+        !HasRoom(peer.Number, 0, FrameHeader.Size + frame.Length, 0) && _transport.IsConnected(peer.Number);
 
     private void AddForHost(ulong peer, FrameKind kind, ulong? id, ReadOnlySpan<byte> message)
     {
@@ -343,7 +360,10 @@ internal sealed partial class PeerOutbox
 
         public List<(PooledBuffer Frame, bool IsBulk)> Full { get; } = [];
 
-        public Queue<PooledBuffer> WaitingAnswers { get; } = new();
+        public List<PooledBuffer> WaitingAnswers { get; } = [];
+
+        /// <summary>True if a frame of this turn has the answer to a write. The peer would not ask for that again.</summary>
+        public bool HasCollectedWriteAnswer { get; set; }
 
         /// <summary>Bytes that the transport has not received yet.</summary>
         public long Collected
