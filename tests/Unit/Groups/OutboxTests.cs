@@ -130,6 +130,21 @@ public class OutboxTests
         Assert.Equal([(2UL, ForwardAnswer.Done, 10), (3UL, ForwardAnswer.Done, 6000)], Answers(transport));
     }
 
+    [Theory]
+    [InlineData(20_000, false, true)]
+    [InlineData(10_000, false, false)]
+    [InlineData(20_000, true, false)]
+    public void The_long_result_of_a_read_leaves_room_for_the_answers_to_writes(int free, bool doesWriteWait, bool isSent)
+    {
+        var transport = new RecordingTransport { Free = free, Queued = 40_000, MaxFrameBytes = 1 << 20 };
+        var outbox = new PeerOutbox(transport, NullLogger.Instance);
+        if (doesWriteWait)
+            outbox.AddWriteAnswer(2, 1, 1, ForwardAnswer.Done, new byte[30_000]);
+        outbox.AddAnswer(2, 1, 2, ForwardAnswer.Done, new byte[6000]);
+        outbox.Flush();
+        Assert.Equal([isSent ? (2UL, ForwardAnswer.Done, 6000) : (2UL, ForwardAnswer.ResultDropped, 0)], Answers(transport));
+    }
+
     [Fact]
     public void A_result_without_room_is_dropped_and_its_caller_is_told()
     {

@@ -73,8 +73,8 @@ internal sealed partial class PeerOutbox
     private const int SmallAnswer = 4096;
 
     /// <summary>
-    /// Eighths of the transport's queue that large Raft messages and requests leave free: the former for requests, both
-    /// for answers.
+    /// Eighths of the transport's queue that stay free: after large Raft messages for requests and answers, and after requests and
+    /// the long results of reads for the answers to writes.
     /// </summary>
     private const int FreeAfterRaft = 2, FreeAfterRequests = 1;
 
@@ -127,22 +127,14 @@ internal sealed partial class PeerOutbox
     }
 
     /// <summary>
-    /// Answers a forwarded request. A result without room is left out, and the sender learns that at once
-    /// (<see cref="ForwardAnswer.ResultDropped"/>).
+    /// Answers a forwarded read. A result without room is left out, and the sender learns that at once
+    /// (<see cref="ForwardAnswer.ResultDropped"/>). Long results leave room for the answers to writes.
     /// </summary>
     public void AddAnswer(ulong peer, uint group, ulong request, ForwardAnswer answer, ReadOnlySpan<byte> result)
     {
-        if (!HasRoom(peer, ForwardCodec.Overhead + result.Length))
-        {
-            Sometimes.Reached(Sometimes.ResultDropped);
-            answer = ForwardAnswer.ResultDropped;
-            result = [];
-        }
-
-        var frame = Frame(peer, FrameKind.ForwardAnswer);
-        var start = frame.Length;
-        ForwardCodec.WriteAnswer(frame, group, request, answer, result);
-        MoveIfTooLong(peer, FrameKind.ForwardAnswer, frame, start);
+        var length = ForwardCodec.Overhead + result.Length;
+        var leavesRoom = length <= SmallAnswer || (!HasWaitingAnswersFor(peer) && HasRoomForRequest(peer, length));
+        Collect(peer, group, request, answer, result, leavesRoom && HasRoom(peer, length));
     }
 
     /// <summary>
@@ -154,7 +146,7 @@ internal sealed partial class PeerOutbox
         var length = ForwardCodec.Overhead + result.Length;
         if (length >= _transport.MaxFrameBytes || (!HasWaitingAnswersFor(peer) && HasRoom(peer, length)))
         {
-            AddAnswer(peer, group, request, answer, result);
+            Collect(peer, group, request, answer, result, fits: length < _transport.MaxFrameBytes);
             Peer(peer).HasCollectedWriteAnswer = true;
             return;
         }
@@ -231,6 +223,21 @@ internal sealed partial class PeerOutbox
 
     /// <summary>Forgets a node that has left the cluster. Called between two turns, when no frame is open.</summary>
     public void Forget(ulong peer) => _peers.RemoveAll(p => p.Number == peer);
+
+    private void Collect(ulong peer, uint group, ulong request, ForwardAnswer answer, ReadOnlySpan<byte> result, bool fits)
+    {
+        if (!fits)
+        {
+            Sometimes.Reached(Sometimes.ResultDropped);
+            answer = ForwardAnswer.ResultDropped;
+            result = [];
+        }
+
+        var frame = Frame(peer, FrameKind.ForwardAnswer);
+        var start = frame.Length;
+        ForwardCodec.WriteAnswer(frame, group, request, answer, result);
+        MoveIfTooLong(peer, FrameKind.ForwardAnswer, frame, start);
+    }
 
     /// <summary>Other frames can have taken the room of a write's answer since it was added. It then waits before the later answers.</summary>
     private void SendOrKeep(PeerFrames peer, PooledBuffer frame, bool isBulk, ref int kept)

@@ -280,7 +280,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, HeldWrites held, Shar
     {
         // The command is no longer known here. If it was not an ordered write, the peer's other writes are delayed unnecessarily.
         Interrupt(peer, request);
-        Answer(peer, request, ForwardAnswer.Lost, []);
+        Answer(peer, request, ForwardAnswer.Lost, [], isWrite: true);
     }
 
     /// <summary>True if this node reaches the leader and the sender of the request does not.</summary>
@@ -360,7 +360,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, HeldWrites held, Shar
     private void Reject(ulong peer, ulong request, ReadOnlySpan<byte> command, Admission admission)
     {
         if (admission == Admission.Refuse)
-            Answer(peer, request, ForwardAnswer.Done, context.ResultBuffer.Span);
+            Answer(peer, request, ForwardAnswer.Done, context.ResultBuffer.Span, isWrite: true);
         else
             DeclineWrite(peer, request, command);
     }
@@ -410,7 +410,7 @@ internal sealed class PeerRequests(IReplicaAccess replica, HeldWrites held, Shar
     private static bool IsVote(ReadOnlySpan<byte> command) => CommandEnvelope.Kind(command) == CommandKind.PrepareTransaction;
 
     /// <summary>A batch that contains writes has a session. A linked read is handled like a write.</summary>
-    private static bool IsRead(ReadOnlySpan<byte> command) =>
+    public static bool IsRead(ReadOnlySpan<byte> command) =>
         CommandEnvelope.Kind(command) is var kind && (kind.IsReadOnly() || (kind == CommandKind.Batch && CommandEnvelope.Session(command) == 0))
         && !CommandLink.IsIn(command);
 

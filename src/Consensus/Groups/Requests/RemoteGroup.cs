@@ -113,7 +113,7 @@ internal sealed class RemoteGroup : IGroupAccess
         if (operation is PeerWrite write)
         {
             Sometimes.Reached(Sometimes.PeerWriteWithoutReplica);
-            Outbox.AddAnswer(write.Peer, Group, write.Number, ForwardAnswer.Declined, []);
+            Outbox.AddWriteAnswer(write.Peer, Group, write.Number, ForwardAnswer.Declined, []);
             write.Complete(OperationStatus.Unavailable, null);
             return;
         }

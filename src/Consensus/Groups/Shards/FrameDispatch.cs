@@ -1,10 +1,12 @@
 using System.Buffers.Binary;
 using RaftKv.Consensus.Groups.Peers;
 using RaftKv.Consensus.Groups.Replicas;
+using RaftKv.Consensus.Groups.Requests;
 using RaftKv.Consensus.Raft;
 using RaftKv.Consensus.Raft.Messages;
 using RaftKv.Engine;
 using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Encoding;
 
 namespace RaftKv.Consensus.Groups.Shards;
 
@@ -157,7 +159,10 @@ internal sealed class FrameDispatch(ReplicaContext context, RemoteGroups remotes
             if (context.Replicas.Find(group) is not { } replica)
             {
                 // This node had a replica, or is about to get one.
-                context.Outbox.AddAnswer(peer, group, request, ForwardAnswer.Declined, []);
+                if (command.Length < CommandEnvelope.Size || PeerRequests.IsRead(command))
+                    context.Outbox.AddAnswer(peer, group, request, ForwardAnswer.Declined, []);
+                else
+                    context.Outbox.AddWriteAnswer(peer, group, request, ForwardAnswer.Declined, []);
                 continue;
             }
 
