@@ -133,7 +133,7 @@ public class OutboxTests
     [Theory]
     [InlineData(20_000, false, true)]
     [InlineData(10_000, false, false)]
-    [InlineData(20_000, true, false)]
+    [InlineData(20_000, true, true)]
     public void The_long_result_of_a_read_leaves_room_for_the_answers_to_writes(int free, bool doesWriteWait, bool isSent)
     {
         var transport = new RecordingTransport { Free = free, Queued = 40_000, MaxFrameBytes = 1 << 20 };

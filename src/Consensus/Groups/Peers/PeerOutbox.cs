@@ -133,7 +133,7 @@ internal sealed partial class PeerOutbox
     public void AddAnswer(ulong peer, uint group, ulong request, ForwardAnswer answer, ReadOnlySpan<byte> result)
     {
         var length = ForwardCodec.Overhead + result.Length;
-        var leavesRoom = length <= SmallAnswer || (!HasWaitingAnswersFor(peer) && HasRoomForRequest(peer, length));
+        var leavesRoom = length <= SmallAnswer || HasRoomForRequest(peer, length);
         Collect(peer, group, request, answer, result, leavesRoom && HasRoom(peer, length));
     }
 
