@@ -71,14 +71,18 @@ internal sealed class GroupPlaces(Cluster cluster)
         var replicas = new List<ulong>();
         for (; replicas.Count < count; left.Remove(replicas[^1]))
             replicas.Add(random.Pick(left));
-        // Only a majority of correct states shows which state is wrong.
-        if (2 * replicas.Select(cluster.Machine).Count(m => !m.IsDamaged && !m.IsGivenUp && !m.WrongStates.Contains(group)) <= count)
+        // Only a majority of correct states shows which state is wrong. On its way to a single replica, a group has two.
+        if (2 * replicas.Select(cluster.Machine).Count(m => !m.IsDamaged && !m.IsGivenUp && !m.WrongStates.Contains(group)) <= count
+            || (count == 1 && cluster.Machines.Any(m => m.WrongStates.Contains(group))))
             return false;
         cluster.Story.Tell($"group {group} is to be held by {string.Join(", ", replicas.Order())}");
         Begin(TryChangeAsync(process,
             map => map.Find(group) is not { } found || found.Replicas.SequenceEqual(replicas.Order()) ? map : map.With(found.MoveTo(replicas))));
         return true;
     }
+
+    /// <summary>True if a group has a single replica, or is on its way to that.</summary>
+    public bool EndsWithOneReplica(uint group) => _latest.Find(group) is { Replicas.Count: 1 };
 
     /// <summary>Describes the groups whose machines change.</summary>
     public string Describe() =>

@@ -466,7 +466,7 @@ internal sealed class FaultDriver(Cluster cluster)
         {
             // Only groups of feature level 1 compare their states, and some records of a snapshot exceed small frames.
             if (cluster.Options.MovesPartitions || cluster.Options.FrameBytes < SimulationOptions.RealFrameBytes
-                || !process.Holds(fault.Group)
+                || !process.Holds(fault.Group) || cluster.Places.EndsWithOneReplica(fault.Group)
                 || process.Replica(fault.Group).Machine.Level == 0 || !AllKeepTheirStates(fault.Group))
                 return false;
             MendAll();
