@@ -16,6 +16,7 @@ namespace RaftKv.Engine.Store.Keys;
 /// Invariant: prefix, slots and cells do not overlap (KeyIndexProperties).
 /// Invariant: an array above <see cref="MaxSlab"/> has one key and no free bytes, so each offset fits its slot (KeyIndexProperties).
 /// Invariant: removals leave an array about two thirds full (IndexMemoryTests).
+/// Invariant: a removal never enlarges an index, and the same keys in another order take little more memory (IndexSizeProperties).
 /// </remarks>
 internal sealed class IndexLeaf(int generation) : IndexNode(generation)
 {
@@ -74,6 +75,9 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     private int UsedBytes => SlotsEnd + _cellBytes;
 
     private ReadOnlySpan<byte> Prefix => _slab.AsSpan(0, _prefix);
+
+    /// <summary>A key that shares less of the prefix would cost the other keys more than a leaf of its own.</summary>
+    private int KeptPrefix => _prefix - (LeafDivision.LeafBytes / Math.Max(1, Count - 1));
 
     private Span<ulong> Slots
     {
@@ -186,23 +190,40 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         if (Count > 1 && UsedBytes + growth > MaxCompacted)
             return false;
         Remove(position, position + 1);
-        var isInserted = TryInsert(position, key, entry);
+        var isInserted = TryInsert(position, key, entry, MaxCompacted, mayDivide: false);
         Invariant.That(isInserted, "a leaf has no room for a key that it had");
         return true;
     }
 
     /// <summary>Inserts a key at its position. False if the leaf must be split first.</summary>
-    public bool TryInsert(int position, ReadOnlySpan<byte> key, in IndexEntry entry) => TryInsert(position, key, entry, MaxCompacted);
+    /// <param name="isRoot">True to stay one leaf until it is full, because a second one would need an inner node too.</param>
+    public bool TryInsert(int position, ReadOnlySpan<byte> key, in IndexEntry entry, bool isRoot) =>
+        TryInsert(position, key, entry, MaxCompacted, mayDivide: !isRoot);
 
     /// <summary>Adds a key behind all others. False if the array is full. It grows only if long keys would leave much of it unused.</summary>
     public bool TryAppend(ReadOnlySpan<byte> key, in IndexEntry entry) =>
-        TryInsert(Count, key, entry, UsedBytes < _slab.Length * 3 / 4 ? MaxCompacted : Math.Min(_slab.Length, MaxCompacted));
+        TryInsert(Count, key, entry, UsedBytes < _slab.Length * 3 / 4 ? MaxCompacted : Math.Min(_slab.Length, MaxCompacted), mayDivide: true);
 
-    /// <summary>Gives up the room that <see cref="TryAppend"/> has left, if it is much.</summary>
+    /// <summary>Gives up the room for further keys, if it is much.</summary>
     public void Trim()
     {
-        if (UsedBytes < _slab.Length / 16 * 15)
-            Rebuild(_prefix, UsedBytes);
+        var prefix = PrefixOf(0, Count);
+        if (Count > 0 && Pad(prefix) + BytesOf(0, Count, prefix) is var need && need < _slab.Length / 16 * 15)
+            Rebuild(prefix, need);
+    }
+
+    /// <inheritdoc cref="LeafDivision.FindFirstPart"/>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    public int? FindDivision()
+    {
+        if (_cellBytes - (Count * LeafCell.MinBytes) <= LeafDivision.LeafBytes)
+            return null;
+        var slots = Slots;
+        Span<byte> shared = stackalloc byte[Count];
+        var sum = 0;
+        for (var i = 1; i < slots.Length; i++)
+            sum += shared[i] = (byte)SharedBytes(slots[i - 1], slots[i]);
+        return sum > LeafDivision.LeafBytes ? LeafDivision.FindFirstPart(shared[1..]) : null;
     }
 
     /// <summary>Removes the key in a slot. Its cell is reclaimed later.</summary>
@@ -224,25 +245,27 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     }
 
     /// <summary>
-    /// Moves the upper keys to a new leaf, so that a key fits at its position. Keys that arrive in ascending or descending order divide the
-    /// leaf there, and so leave full leaves behind. Other keys halve it. Returns the shortest possible separator.
+    /// Moves the upper keys to a new leaf, so that a key fits at its position. The leaf is divided where that saves memory. Otherwise keys that
+    /// arrive in ascending or descending order divide it there, and so leave full leaves behind. Other keys halve it.
     /// </summary>
     /// <remarks>A leaf that is full again soon after a split is halved. Otherwise each few keys could get a leaf of their own.</remarks>
     public IndexLeaf Split(int position, ReadOnlySpan<byte> key, bool isNew, out byte[] separator)
     {
         var isInOrder = isNew && _insertions >= Count / 4 && (position == 0 || position == Count || position - _lastInserted is 0 or 1);
         _insertions = 0;
-        var keep = Count == 1 ? position : Math.Clamp(isInOrder ? position : FindMiddle(), 1, Count - 1);
+        var division = key.CommonPrefixLength(Prefix) < KeptPrefix ? position : FindDivision();
+        var isAppended = isInOrder && position == Count;
+        var keep = division ?? (Count == 1 || isAppended ? position : Math.Clamp(isInOrder ? position : FindMiddle(), 1, Count - 1));
         byte[]? buffer = null;
-        var above = keep == Count ? key : KeyAt(keep, ref buffer);
-        separator = keep == 0 ? above[..(key.CommonPrefixLength(above) + 1)].ToArray() : SeparatorAfter(keep - 1, above);
+        separator = keep == 0 || keep == Count ? SeparatorFrom(key, isBelow: keep == 0) : SeparatorAfter(keep - 1, KeyAt(keep, ref buffer));
         var right = Copy(Generation, keep, Count, PrefixOf(keep, Count));
         Remove(keep, Count);
-        var prefix = PrefixOf(0, Count);
-        var size = SizeFor(Pad(prefix) + BytesOf(0, Count, prefix), Count);
-        var shouldShrink = size <= _slab.Length / 2 || (size < _slab.Length && (!isInOrder || UsedBytes >= Count * LongKeyBytes));
-        if (Count > 0 && (shouldShrink || prefix > _prefix))
-            Rebuild(prefix, shouldShrink ? size : Math.Max(size, _slab.Length));
+        if (division is not null)
+            right.Trim();
+        if (division is not null || isAppended)
+            Trim();
+        else if (Count > 0)
+            FitAfterSplit(keepsRoom: isInOrder && UsedBytes < Count * LongKeyBytes);
         return right;
     }
 
@@ -257,7 +280,9 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         return clone;
     }
 
-    public override bool CanMerge(IndexNode right) => BytesWith((IndexLeaf)right, out _) <= MaxMerged;
+    /// <remarks>No budget can refuse a removal, so a merge must not give up prefixes that save more than a leaf.</remarks>
+    public override bool CanMerge(IndexNode right) =>
+        BytesWith((IndexLeaf)right, out _) is <= MaxMerged and var need && SnugSize(need, Count + (int)right.Keys) <= _slab.Length + right.Bytes;
 
     public override void Merge(byte[] separator, IndexNode right)
     {
@@ -291,12 +316,12 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         return (IndexInner.HeadOf(rest) & ~0xFFFFUL) | ((ulong)Math.Min(rest.Length, WithTail) << OffsetBits);
     }
 
-    /// <summary>Returns the size of an array for keys that need so many bytes, with room for more.</summary>
+    /// <summary>Returns the size of an array for keys that need so many bytes, with room for up to a quarter more.</summary>
     private static int SizeFor(int need, int count)
     {
-        var roomy = Math.Max(FirstSlab, need + (need / 16));
-        return need >= count * LongKeyBytes ? need
-            : roomy <= 1024 ? (int)BitOperations.RoundUpToPowerOf2((uint)roomy) : Math.Min(MaxSlab, (roomy + 511) & -512);
+        var roomy = need + (need / 16);
+        var step = Math.Max(FirstSlab, (int)BitOperations.RoundUpToPowerOf2((uint)roomy) / 8);
+        return need >= count * LongKeyBytes ? need : Math.Min(MaxSlab, (roomy + step - 1) & -step);
     }
 
     /// <summary>Like <see cref="SizeFor"/>, for a leaf that is losing keys.</summary>
@@ -310,6 +335,43 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     {
         if (_slab.Length > MaxSlab / 4 && UsedBytes < _slab.Length * 2 / 3)
             Rebuild(_prefix, SnugSize(UsedBytes, Count));
+    }
+
+    private void FitAfterSplit(bool keepsRoom)
+    {
+        var prefix = PrefixOf(0, Count);
+        var size = SizeFor(Pad(prefix) + BytesOf(0, Count, prefix), Count);
+        var shouldShrink = size <= _slab.Length / 2 || (size < _slab.Length && !keepsRoom);
+        if (shouldShrink || prefix > _prefix)
+            Rebuild(prefix, shouldShrink ? size : Math.Max(size, _slab.Length));
+    }
+
+    /// <summary>Returns a separator between all keys and a new one. It is close to the keys, so that further ones split nothing.</summary>
+    private byte[] SeparatorFrom(ReadOnlySpan<byte> key, bool isBelow)
+    {
+        var edge = KeyAt(isBelow ? 0 : Count - 1, ref s_key);
+        var length = Math.Max(KeptPrefix, key.CommonPrefixLength(edge) + 1);
+        if (isBelow)
+            return edge[..length].ToArray();
+        if (length > edge.Length)
+            return [.. edge, 0];
+        var separator = edge[..length].TrimEnd(byte.MaxValue).ToArray();
+        separator[^1]++;
+        return separator;
+    }
+
+    /// <summary>Returns the bytes that the second of two neighbours would save by a longer prefix; 0 if they are few.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private int SharedBytes(ulong first, ulong second)
+    {
+        var inHeads = BitOperations.LeadingZeroCount(first ^ second) / 8;
+        if (inHeads < HeadBytes / 2)
+            return 0;
+        var one = TailOf(first, out _);
+        var other = TailOf(second, out _);
+        var shared = inHeads < HeadBytes ? inHeads : HeadBytes + one.CommonPrefixLength(other);
+        // Only tails become shorter.
+        return Math.Min(Math.Min(shared, MaxPrefix - _prefix), Math.Min(one.Length, other.Length));
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -339,16 +401,18 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     }
 
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
-    private bool TryInsert(int position, ReadOnlySpan<byte> key, in IndexEntry entry, int maxBytes)
+    private bool TryInsert(int position, ReadOnlySpan<byte> key, in IndexEntry entry, int maxBytes, bool mayDivide)
     {
         var prefix = Count == 0 ? Math.Clamp(key.Length - HeadBytes, 0, MaxPrefix) : key.CommonPrefixLength(Prefix);
         var bytes = Slot + LeafCell.SizeOf(key.Length - prefix - HeadBytes, entry);
         if (Count == 0 || prefix < _prefix || SlotsEnd + bytes > _firstCell)
         {
             var need = Pad(prefix) + BytesOf(0, Count, prefix) + bytes;
+            var size = need + (need / 16) <= _slab.Length ? _slab.Length : Math.Max(_slab.Length, SizeFor(need, Count + 1));
             if (Count > 0 && need > maxBytes)
                 return false;
-            var size = need + (need / 16) <= _slab.Length ? _slab.Length : Math.Max(_slab.Length, SizeFor(need, Count + 1));
+            if (Count > 0 && mayDivide && (prefix < KeptPrefix || (size > _slab.Length && FindDivision() is not null)))
+                return false;
             if (Count == 0)
                 Reset(key[..prefix], size);
             else

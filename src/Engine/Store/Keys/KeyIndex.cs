@@ -452,9 +452,13 @@ internal sealed class KeyIndex
         var added = 0;
         if (node is IndexLeaf leaf)
         {
-            for (var i = first; i < records.Count && (end is null || records.KeyAt(i).SequenceCompareTo(end) < 0)
-                && leaf.TryInsert(place.Position + added, records.KeyAt(i), new IndexEntry(addresses[i], records.ValueAt(i).Length)); i++)
-                added++;
+            for (var i = first; i < records.Count && (end is null || records.KeyAt(i).SequenceCompareTo(end) < 0); i++, added++)
+            {
+                var entry = new IndexEntry(addresses[i], records.ValueAt(i).Length);
+                if (!leaf.TryInsert(place.Position + added, records.KeyAt(i), entry, isRoot: leaf == _root))
+                    break;
+            }
+
             return added;
         }
 
@@ -468,13 +472,13 @@ internal sealed class KeyIndex
         return added;
     }
 
-    private static SetOutcome SetInLeaf(
+    private SetOutcome SetInLeaf(
         IndexLeaf leaf, Place place, ReadOnlySpan<byte> key, IndexEntry entry, out IndexEntry old, out IndexNode? right, out byte[]? separator)
     {
         right = NoSplit(out separator);
         var (_, position, found) = place;
         old = found ? leaf.EntryAt(position) : default;
-        if (found ? leaf.TryReplace(position, key, entry) : leaf.TryInsert(position, key, entry))
+        if (found ? leaf.TryReplace(position, key, entry) : leaf.TryInsert(position, key, entry, isRoot: leaf == _root))
             return found ? SetOutcome.Replaced : SetOutcome.Added;
         right = leaf.Split(position, key, isNew: !found, out separator);
         return SetOutcome.Retry;

@@ -10,6 +10,9 @@ namespace RaftKv.Engine.Store.Keys;
 /// </summary>
 internal static class LeafCell
 {
+    /// <summary>Size of the shortest cell, which has no tail.</summary>
+    public const int MinBytes = AddressBytes + 1;
+
     /// <summary>FASTER's addresses have 47 bits, and are multiples of eight.</summary>
     private const int AddressBytes = 6, AddressShift = 3, KindBits = 4;
 

@@ -3,7 +3,7 @@ using System.Runtime.InteropServices;
 
 namespace RaftKv.Engine.Store.Keys;
 
-/// <summary>Builds the tree of a <see cref="KeyIndex"/> from keys in strictly ascending order, without any search or split.</summary>
+/// <summary>Builds the tree of a <see cref="KeyIndex"/> from keys in strictly ascending order, without any search.</summary>
 internal sealed class IndexBuilder(SlabPool pool)
 {
     private const int ChildrenPerNode = IndexInner.MaxChildren * 3 / 4;
@@ -15,13 +15,20 @@ internal sealed class IndexBuilder(SlabPool pool)
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public void Append(ReadOnlySpan<byte> key, in IndexEntry entry)
     {
-        while (_leaf is null || !_leaf.TryAppend(key, entry))
-            AddLeaf(key);
+        while (_leaf is null || !(_leaves.Count == 1 ? _leaf.TryInsert(_leaf.Count, key, entry, isRoot: true) : _leaf.TryAppend(key, entry)))
+        {
+            if (!TryDivide())
+                AddLeaf(key);
+        }
     }
 
     /// <summary>Returns the root above the appended keys, of which there is at least one. The builder is empty afterwards.</summary>
     public IndexNode Build()
     {
+        while (_leaves.Count > 1 && TryDivide())
+        {
+        }
+
         // Many indexes have only a few keys. A copy takes no more memory than they need.
         _leaves[^1] = (_leaves[^1].Separator, _leaf!.Clone(0));
         pool.Return(_leaf.DetachSlab());
@@ -44,6 +51,19 @@ internal sealed class IndexBuilder(SlabPool pool)
         _leaves.Clear();
         _leaf = null;
         return root;
+    }
+
+    /// <summary>Ends the last leaf before some of its keys, if that saves memory.</summary>
+    private bool TryDivide()
+    {
+        if (_leaf?.FindDivision() is not { } keep)
+            return false;
+        var rest = _leaf.Cut(keep, _leaf.Count - keep);
+        byte[]? key = null;
+        AddLeaf(rest.KeyAt(0, ref key));
+        for (var i = 0; i < rest.Count; i++)
+            Append(rest.KeyAt(i, ref key), rest.EntryAt(i));
+        return true;
     }
 
     private void AddLeaf(ReadOnlySpan<byte> firstKey)

@@ -12,7 +12,7 @@ internal sealed class SlabPool
 
     /// <summary>Returns an array with any content.</summary>
     public byte[] Rent(int minBytes = SlabBytes) =>
-        minBytes <= SlabBytes && _free.TryDequeue(out var slab) ? slab : GC.AllocateUninitializedArray<byte>(Math.Max(minBytes, SlabBytes));
+        minBytes <= SlabBytes && _free.TryDequeue(out var slab) ? slab : SpareSlabs.Rent(Math.Max(minBytes, SlabBytes));
 
     /// <summary>Like <see cref="Rent"/>, for bytes to which none are added. Long keys could leave half of each array unused.</summary>
     public byte[] CopyOf(ReadOnlySpan<byte> bytes)
