@@ -38,6 +38,14 @@ public static class PrintableText
         return text.Length > KeyCharacters ? $"{text[..KeyCharacters]}..." : text;
     }
 
+    /// <summary>Returns a key so that it can be typed again. Unless it is printable text, its other bytes are written like <c>\x0a</c>.</summary>
+    public static string OfWholeKey(ReadOnlySpan<byte> key)
+    {
+        var text = Of(Encoding.UTF8.GetString(key));
+        return !text.Contains('\uFFFD', StringComparison.Ordinal) ? text
+            : string.Concat(key.ToArray().Select(b => b is >= 0x20 and < 0x7F and not (byte)'\\' ? $"{(char)b}" : $"\\x{b:x2}"));
+    }
+
     /// <summary>Returns a path as one word of a shell. Without quotes, <c>chown -R 1654 /srv/my data</c> would change /srv/my.</summary>
     public static string ForShell(string path) => path.All(c => char.IsLetterOrDigit(c) || c is '/' or '.' or '_' or '-')
         ? path

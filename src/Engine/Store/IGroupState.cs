@@ -106,6 +106,14 @@ public interface IGroupState
     {
     }
 
+    /// <summary>True if the system's page cache has lately lacked records, so that <see cref="RequestFromDisk"/> is worth its cost.</summary>
+    bool IsCold => false;
+
+    /// <summary>Lets the disk read a record that is needed soon, without waiting for it. Has no visible effect.</summary>
+    void RequestFromDisk(Space space, ReadOnlySpan<byte> key)
+    {
+    }
+
     /// <summary>Adds a record to the next prefetch, because it is about to be written. Has no visible effect.</summary>
     void QueuePrefetch(Space space, ReadOnlySpan<byte> key, int valueLength)
     {

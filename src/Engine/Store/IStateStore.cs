@@ -82,6 +82,12 @@ public interface IStateStore : IDisposable
     /// <summary>Describes damage that compaction or the writing of key files has met; null if there is none. Thread-safe.</summary>
     string? CompactionDamage => null;
 
+    /// <summary>The unreadable records for which compaction waits. It is another list when compaction has met further ones.</summary>
+    IReadOnlyList<LostRecord> LostRecords => [];
+
+    /// <summary>True while long writes should wait, because they have outrun compaction. That ends without further entries.</summary>
+    bool IsCompactionOverdue => false;
+
     /// <summary>
     /// True if the disk is nearly full. The shard then accepts only commands that remove records. Accepted commands are
     /// applied. Thread-safe.

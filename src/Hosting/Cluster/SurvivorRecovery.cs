@@ -95,7 +95,7 @@ internal sealed class SurvivorRecovery
     }
 
     /// <summary>Makes the node the only member of a new cluster. Returns the tenants that lack partitions.</summary>
-    /// <param name="acceptsLoss">False to refuse a recovery with <see cref="SurvivorReport.HasLoss"/>.</param>
+    /// <param name="acceptsLoss">False to refuse a recovery that <see cref="SurvivorReport.NeedsAcceptance"/>.</param>
     /// <param name="cancellationToken">Interrupts the recovery.</param>
     /// <exception cref="RaftKvStartException">The recovery is refused, the node runs, or its directory cannot be used.</exception>
     public async Task<IReadOnlyList<string>> RunAsync(bool acceptsLoss, CancellationToken cancellationToken = default)
@@ -108,9 +108,9 @@ internal sealed class SurvivorRecovery
     /// <summary>Like <see cref="RunAsync"/>, for a caller that has just inspected the directory.</summary>
     public async Task CarryOutAsync(SurvivorReport report, bool acceptsLoss, CancellationToken cancellationToken)
     {
-        if (report.HasLoss && !acceptsLoss)
-            throw new RaftKvStartException($"node {Name} lacks whole partitions or their tenants, so nothing was changed: recover another survivor, "
-                + "restore a backup, or keep a copy of the directory and add --accept-loss");
+        if (report.NeedsAcceptance && !acceptsLoss)
+            throw new RaftKvStartException($"node {Name} lacks {(report.HasLoss ? "whole partitions or their tenants" : "the values of some keys")}, "
+                + "so nothing was changed: recover another survivor, restore a backup, or keep a copy of the directory and add --accept-loss");
         if (report.RevisionLead > TimeSpan.Zero && RevisionFloor is null && report.EarlierFloor == 0)
             throw new RaftKvStartException("the revisions are ahead of the date, so nothing was changed: correct the clock if it is "
                 + "behind, add a --revision-floor above all fencing tokens that other systems have seen, or add --accept-repeated-tokens");
@@ -153,7 +153,7 @@ internal sealed class SurvivorRecovery
                 $"node {Name} has no data of the meta group, which holds the list of tenants: recover another node; nothing was changed");
         var groups = directory.Groups.Current.Groups;
         var held = groups.Where(g => g.HasCopyOn(_identity.Number) && ends.ContainsKey(g.Number)).Select(g => ends[g.Number]).ToList();
-        var saved = ReadSavedPositions(directory, held.Prepend(meta).Select(end => log.Recovery.Groups[end.Group]));
+        var saved = ReadSavedPositions(directory, held.Prepend(meta).Select(end => log.Recovery.Groups[end.Group]), out var unreadable);
         var mark = RecoveryMark.Read(directory);
         return new SurvivorReport(
             [.. directory.Members.Current.Members.Where(m => m.Number != _identity.Number).Select(m => m.Name)],
@@ -166,6 +166,7 @@ internal sealed class SurvivorRecovery
             WasInterrupted = RecoveryMark.IsInterrupted(directory),
             Lives = mark is null ? null : LivesRecord.Read(mark.Value.Lives),
             EarlierFloor = mark?.Floor ?? 0,
+            UnreadableKeys = unreadable,
         };
     });
 
@@ -180,19 +181,25 @@ internal sealed class SurvivorRecovery
     /// Returns the positions of the saved states of compacted logs. Refuses a node whose log begins behind such a state: only the other nodes
     /// can send it, and they refuse the node when it has a new cluster id.
     /// </summary>
-    private Dictionary<uint, AppliedPosition> ReadSavedPositions(DataDirectory directory, IEnumerable<WalRecoveredGroup> logs)
+    private Dictionary<uint, AppliedPosition> ReadSavedPositions(
+        DataDirectory directory, IEnumerable<WalRecoveredGroup> logs, out long unreadableKeys)
     {
+        unreadableKeys = 0;
         Dictionary<uint, AppliedPosition> saved = [];
         // New parities would stay in memory: 3 % of the store.
         var options = FasterStoreOptions.ForTools with { IsSynchronous = true, Keys = directory.Keys, WritesParities = false };
-        foreach (var ofStore in logs.Where(g => g.StartIndex > 0).GroupBy(g => NodeConfiguration.ShardOf(g.Group, directory.Stores)))
+        foreach (var ofStore in logs.GroupBy(g => NodeConfiguration.ShardOf(g.Group, directory.Stores)))
         {
-            using var store = FasterStateStore.Open(new OverlayFileSystem(_files), directory.StorePath(ofStore.Key), options);
-            foreach (var log in ofStore)
+            var forLog = options with { CanReplayFrom = applied => ofStore.All(g => g.StartIndex <= applied.GetValueOrDefault(g.Group)) };
+            using var store = OpenReadable(new OverlayFileSystem(_files), directory.StorePath(ofStore.Key), forLog, out var isDamaged);
+            unreadableKeys += isDamaged ? UnreadableKeys.Find(store).Sum(keys => keys.Count + keys.OtherRecords) : 0;
+            foreach (var log in ofStore.Where(g => g.StartIndex > 0))
                 saved[log.Group] = store.Open(log.Group).Applied;
-            if (ofStore.FirstOrDefault(g => saved[g.Group].Index < g.StartIndex) is { } lacking)
+            if (ofStore.FirstOrDefault(g => saved.GetValueOrDefault(g.Group).Index < g.StartIndex) is { } lacking)
                 throw new RaftKvStartException($"node {Name} has lost entries of group {lacking.Group} that its store does not contain: "
                     + "recover another node, or restore a backup; nothing was changed");
+            if (isDamaged)
+                RehearseSkip(store);
         }
 
         return saved;
@@ -359,7 +366,7 @@ internal sealed class SurvivorRecovery
         try
         {
             for (var i = 0; i < directory.Stores; i++)
-                stores.Add(FasterStateStore.Open(_files, directory.StorePath(i), storeOptions));
+                stores.Add(OpenReadable(_files, directory.StorePath(i), storeOptions, out _));
             var machines = replicas.Select(r => (Replica: r, Machine: new StateMachine(stores[r.Store].Open(r.Group)))).ToList();
             if (machines.Exists(m => m.Machine.Applied.Index != m.Replica.LastIndex))
                 return false;
@@ -383,6 +390,39 @@ internal sealed class SurvivorRecovery
         finally
         {
             stores.ForEach(store => store.Dispose());
+        }
+    }
+
+    /// <summary>Step 3 reads locks and queues. It must not fail when the directory has already left its cluster.</summary>
+    private void RehearseSkip(FasterStateStore store)
+    {
+        try
+        {
+            foreach (var group in store.Groups.ToList())
+            {
+                using var machine = new StateMachine(store.Open(group));
+                machine.SkipTo(RevisionClock.Above(machine.MaxRevision, MonotonicClock.Current.UnixMilliseconds));
+            }
+        }
+        catch (UnreadableRecordException e)
+        {
+            throw new RaftKvStartException(
+                $"node {Name} cannot read a lock or a queue, because {e.Message}: recover another node, or restore a backup; nothing was changed");
+        }
+    }
+
+    /// <summary>Verifies every block, and takes the keys of damaged pages from their key files.</summary>
+    private static FasterStateStore OpenReadable(IFileSystem files, string path, FasterStoreOptions options, out bool isDamaged)
+    {
+        try
+        {
+            isDamaged = false;
+            return FasterStateStore.Open(files, path, options);
+        }
+        catch (StoreDamagedException)
+        {
+            isDamaged = true;
+            return FasterStateStore.Open(files, path, options with { KeepsDamage = true });
         }
     }
 

@@ -31,6 +31,9 @@ internal sealed record NodeEnvironment
     /// <summary>Opens the store of a directory with the node's keys, if it is encrypted. Perhaps on another thread.</summary>
     public required Func<string, KeyRing?, Task<IStateStore>> OpenStore { get; init; }
 
+    /// <summary>Like <see cref="OpenStore"/>, for a damaged store that no other node can replace. Null if it cannot be opened then.</summary>
+    public Func<string, KeyRing?, Task<IStateStore>>? OpenDamagedStore { get; init; }
+
     /// <summary>Creates the transport of a node. The transport calls the handler only after its start.</summary>
     public required Func<OwnIdentity, IPeerRegistry, PeerVersions, StartRegistry, ITransportHandler, ITransport> Bind { get; init; }
 

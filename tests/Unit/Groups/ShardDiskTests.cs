@@ -164,6 +164,22 @@ public class ShardDiskTests
     }
 
     [Fact]
+    public void The_log_names_lost_strings_once_and_counts_other_records()
+    {
+        var logger = new Transport.LineLogger();
+        using var node = new ShardFixture(logger: logger);
+        var lost = new LostRecord(1, new Space(7, Keyspace.User), "a\n\\"u8.ToArray(), ValueKind.Bytes);
+        node.Store.LostRecords =
+            [lost, lost with { Kind = ValueKind.Hash }, lost with { Space = new(7, Keyspace.Elements) }, lost with { Group = 0 }];
+        node.Run(700);
+        Assert.Collection(
+            logger.Lines.Where(line => line.Contains("unreadable", StringComparison.Ordinal)),
+            line => Assert.Contains(@"key 'a\x0a\x5c' in partition 7", line, StringComparison.Ordinal),
+            line => Assert.Matches("2 records .* of group 1 ", line),
+            line => Assert.Matches("1 records .* of group 0 ", line));
+    }
+
+    [Fact]
     public void Writes_wait_while_the_store_is_short_of_space_for_a_moment()
     {
         using var node = new ShardFixture();

@@ -475,6 +475,10 @@ internal sealed class ShardFixture : IShardHost, IClock, ITransport, IDisposable
 
         public string? CompactionDamage { get; set; }
 
+        public IReadOnlyList<LostRecord> LostRecords { get; set; } = [];
+
+        public bool IsCompactionOverdue { get; set; }
+
         public bool IsShortOfSpace { get; set; }
 
         public bool IsSpaceCritical { get; set; }

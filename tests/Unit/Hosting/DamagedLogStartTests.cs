@@ -114,7 +114,7 @@ public sealed class DamagedLogStartTests
         segment.File.Write(frame + WalFrameHeader.Size, "damage"u8);
     }
 
-    private sealed class SingleLogger(ILogger log) : ILoggerFactory
+    internal sealed class SingleLogger(ILogger log) : ILoggerFactory
     {
         public ILogger CreateLogger(string categoryName) => log;
 

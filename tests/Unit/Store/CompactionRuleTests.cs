@@ -1,5 +1,6 @@
 using RaftKv.Engine;
 using RaftKv.Engine.Store;
+using RaftKv.Tests.Harness;
 using Xunit;
 
 namespace RaftKv.Tests.Unit.Store;
@@ -54,6 +55,29 @@ public sealed class CompactionRuleTests
         Assert.InRange(fixture.Store.DiskBytes, 0, 7 * fixture.Store.LiveBytes / 4);
         for (var i = 0; i < 1000; i++)
             Assert.Equal(i % 5 == 0 ? StoreFixture.Value(i, ValueBytes) : null, fixture.Get(i));
+    }
+
+    /// <summary>The step after an entry handles 2,048 records, and each long value is as long as 16,000 short ones.</summary>
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    [Trait(Tier.Name, Tier.Gate)]
+    public void Long_values_that_wait_for_overdue_compaction_do_not_outrun_the_copies_of_short_records(bool overwrites)
+    {
+        const int Long = 1 << 20, Keys = 100_000;
+        using var fixture = new StoreFixture(StoreFixture.Small with { PageBytes = 2 * Long, MemoryBytes = 8 * Long, SegmentBytes = 8 * Long });
+        for (var i = 0; i < Keys; i++)
+            fixture.Put(i, [1]);
+        var value = new byte[Long - 200];
+        for (var i = 0; i < 70; i++)
+        {
+            while (fixture.Store.IsCompactionOverdue)
+                fixture.Store.ReclaimSpace();
+            if (!overwrites && fixture.Group.Remove(Keyspace.User, StoreFixture.Key(Keys + i - 1)))
+                fixture.Complete();
+            fixture.Put(overwrites ? Keys : Keys + i, value);
+            Assert.InRange(fixture.Store.LogBytes, 0, (3 * fixture.Store.LiveBytes) + (2 * fixture.Options.MemoryBytes));
+        }
     }
 
     [Fact]

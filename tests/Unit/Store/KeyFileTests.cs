@@ -208,7 +208,7 @@ public sealed class KeyFileTests
 
     private static List<string> ListFiles(SimulatedFileSystem disk) => [.. disk.List("/store").Where(KeyFile.Format.IsOf)];
 
-    private static void Replace(SimulatedFileSystem disk, string path, byte[]? content)
+    internal static void Replace(SimulatedFileSystem disk, string path, byte[]? content)
     {
         disk.DeleteFile(path);
         using var file = content is null ? null : disk.Open(path, OpenMode.CreateNew);

@@ -60,6 +60,7 @@ internal sealed partial class SpaceMonitor(ReplicaTable replicas, ShardTime time
     private bool _isShort;
     private bool _isRefusing;
     private bool _isDamageReported;
+    private IReadOnlyList<LostRecord>? _lostRecords;
 
     /// <summary>When <see cref="Update"/> must be called next.</summary>
     public long NextDeadline =>
@@ -127,13 +128,7 @@ internal sealed partial class SpaceMonitor(ReplicaTable replicas, ShardTime time
             action();
         }
 
-        // Without compaction, the store fills the disk.
-        if (!_isDamageReported && store.CompactionDamage is { } damage && replicas.Count > 0)
-        {
-            _isDamageReported = true;
-            host.OnDamage(replicas[0].Group, damage);
-        }
-
+        ReportDamage();
         if (_isShort)
             UpdateShortage();
         var (wasFull, wasShort, refused) = (_isFull, _isShort, _isRefusing);
@@ -165,6 +160,28 @@ internal sealed partial class SpaceMonitor(ReplicaTable replicas, ShardTime time
         _nextReclaim = time.Now + ReclaimInterval;
         if (store.ReclaimSpace())
             checkpoints.Request();
+    }
+
+    /// <summary>Without compaction, the store fills the disk.</summary>
+    private void ReportDamage()
+    {
+        if (!_isDamageReported && store.CompactionDamage is { } damage && replicas.Count > 0)
+        {
+            _isDamageReported = true;
+            host.OnDamage(replicas[0].Group, damage);
+        }
+
+        if (ReferenceEquals(_lostRecords, store.LostRecords))
+            return;
+        _lostRecords = store.LostRecords;
+        foreach (var record in _lostRecords.Where(IsString))
+            LogLostKey(PrintableText.OfWholeKey(record.Key.Span), record.Space.Partition);
+        foreach (var (place, count) in _lostRecords.Where(record => !IsString(record)).CountBy(record => (record.Group, record.Space.Partition)))
+            LogLostRecords(count, place.Partition, place.Group);
+
+        // A write of any other key may have to read it.
+        static bool IsString(LostRecord record) =>
+            record is { Group: not NodeConfiguration.MetaGroup, Space.Keyspace: Keyspace.User, Kind: ValueKind.Bytes };
     }
 
     private void UpdateShortage()
@@ -225,4 +242,12 @@ internal sealed partial class SpaceMonitor(ReplicaTable replicas, ShardTime time
 
     [LoggerMessage(42, LogLevel.Information, "the store has space for writes again")]
     private partial void LogHasSpaceAgain();
+
+    [LoggerMessage(43, LogLevel.Error, "the value of key '{key}' in partition {partition} is unreadable: "
+        + "if it stays so, write the key again outside a transaction, or restore its tenant from a backup")]
+    private partial void LogLostKey(string key, uint partition);
+
+    [LoggerMessage(44, LogLevel.Error, "{count} records of collections, locks or the node in partition {partition} of group {group} are unreadable: "
+        + "unless another node has them, restore a backup")]
+    private partial void LogLostRecords(int count, uint partition, uint group);
 }

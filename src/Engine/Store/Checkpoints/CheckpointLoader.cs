@@ -40,11 +40,13 @@ internal static class CheckpointLoader
     }
 
     /// <summary>Fills the indexes, and as much of the pages as the window allows. Returns the number of entries in the hash index.</summary>
+    /// <param name="hasDamage">True to leave the pages almost empty.</param>
     /// <param name="sharedBytes">Memory for key indexes and pages together. It raises the window's limit to what the indexes leave.</param>
-    /// <exception cref="StoreDamagedException">A block is missing or damaged, and cannot be restored.</exception>
+    /// <exception cref="StoreDamagedException">A block is missing or damaged, and cannot be restored; or keys are missing or surplus.</exception>
+    /// <exception cref="WrongKeyFilesException">Keys are missing or surplus, and key files may be the cause.</exception>
     public static long LoadRecords(
         FasterKV<SpanByte, SpanByte> kv, StoreManifest manifest, HybridLogDevice device, KeyFiles keyFiles, LogMemory memory, LogWindow window,
-        IReadOnlyDictionary<Incarnation, StoreSpace> spaces, long sharedBytes, WorkerThread? worker)
+        IReadOnlyDictionary<Incarnation, StoreSpace> spaces, bool hasDamage, long sharedBytes, WorkerThread? worker)
     {
         var length = manifest.Tail - manifest.Begin;
         var batchRecords = (int)Math.Clamp(length / LogBytesPerBatchRecord, 16, MaxBatchRecords);
@@ -65,6 +67,14 @@ internal static class CheckpointLoader
             pages?.GetAwaiter().GetResult();
         }
 
+        // The manifest also counts the keys of a snapshot that was arriving, in spaces that it does not name.
+        var keys = spaces.Values.Sum(space => space.Keys.Count);
+        if (keys > manifest.Keys || keys + records.OfOtherSpaces < manifest.Keys)
+        {
+            throw hasKeyFiles ? new WrongKeyFilesException()
+                : new StoreDamagedException($"the store's log has {keys} keys, and its manifest says {manifest.Keys}");
+        }
+
         window.Limit = Math.Max(window.Limit, sharedBytes - spaces.Values.Sum(space => space.Usage.IndexBytes));
         if (pages is null)
             LoadPages();
@@ -78,7 +88,7 @@ internal static class CheckpointLoader
 
         void LoadPages()
         {
-            var isWorthIt = !hasKeyFiles || window.WriteLimit * LoadedShare >= length;
+            var isWorthIt = !hasKeyFiles || (!hasDamage && window.WriteLimit * LoadedShare >= length);
             var oldest = manifest.Tail - window.WriteLimit;
             // A page with a key file is loaded whole or not at all.
             if (hasKeyFiles && sharedBytes >= 4 * window.WriteLimit)

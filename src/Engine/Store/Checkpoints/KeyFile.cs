@@ -17,6 +17,7 @@ internal readonly record struct KeyFileScope(long From, long LastBlock, uint Che
 /// <see cref="KeyRing.FileHeaderBytes"/> of the key ring, and frames of <c>length (4) content check</c>. The first frame is
 /// <c>from (8) last block (8) checksum (4) length of the file (8)</c>, and each further one is a <see cref="SortedRun"/>, the oldest first.
 /// The check is the CRC-32C of <c>N (8) offset of the frame (8)</c> and the content. Version 2 is encrypted, and has a seal instead.
+/// Bytes behind the file's length say that its page has damage.
 /// </summary>
 /// <remarks>Invariant: each damaged, missing or misplaced byte is noticed before its frame is used (KeyFileTests).</remarks>
 internal sealed class KeyFile(IFile file, long page, KeyRing? keys) : IDisposable
@@ -37,6 +38,9 @@ internal sealed class KeyFile(IFile file, long page, KeyRing? keys) : IDisposabl
     public long Length => file.Length;
 
     public bool IsAtEnd => _offset == _end;
+
+    /// <summary>Valid after <see cref="TryReadScope"/>.</summary>
+    public bool IsOfDamagedPage => file.Length > _end;
 
     private byte[] Head => Format.Head(keys is null ? 1u : 2u);
 
@@ -66,6 +70,13 @@ internal sealed class KeyFile(IFile file, long page, KeyRing? keys) : IDisposabl
         BinaryPrimitives.WriteInt64LittleEndian(content[20..], _offset);
         _offset = HeaderBytes;
         WriteFrame();
+    }
+
+    /// <summary>Sets <see cref="IsOfDamagedPage"/> for a finished file, and syncs it: the log no longer has its keys.</summary>
+    public void NoteDamage()
+    {
+        file.Write(file.Length, [0]);
+        file.SyncData();
     }
 
     /// <summary>Begins to read. Null if the file is damaged, unfinished or of another version.</summary>

@@ -12,7 +12,8 @@ namespace RaftKv.Engine.Store.Checkpoints;
 /// </summary>
 /// <remarks>
 /// Invariant: a start has the same result with any of the files missing, damaged or unfinished (StoreEquivalenceProperties, KeyFileTests).
-/// Invariant: a page has no file when it is written again, or after damage was found in it (KeyFileTests).
+/// Invariant: a page has no file when it is written again (KeyFileTests).
+/// Invariant: a page with known damage keeps its file, which only a start that <see cref="FasterStoreOptions.KeepsDamage"/> uses (DamagedPageTests).
 /// </remarks>
 internal sealed class KeyFiles(IFileSystem files, string directory, FasterStoreOptions options, HybridLogDevice device) : IDisposable
 {
@@ -20,13 +21,16 @@ internal sealed class KeyFiles(IFileSystem files, string directory, FasterStoreO
     private const int PageBytesPerRunKey = 2 << 10;
 
     private readonly long _pageBytes = options.PageBytes;
-    private readonly HashSet<long> _refused = [];
+    private readonly HashSet<long> _refused = [], _unreadable = [];
     private readonly ConcurrentDictionary<long, long> _lengths = new(concurrencyLevel: 1, capacity: 1);
+
+    // Pages with damage, and whether their files say so.
+    private readonly ConcurrentDictionary<long, bool> _damaged = new(concurrencyLevel: 1, capacity: 1);
 
     // The maintenance thread would keep compaction and checkpoints waiting while a large store gets its first files.
     private WorkerThread? _worker;
     private volatile StoreManifest? _newest;
-    private volatile bool _isClosing, _hasDamage, _isQueued;
+    private volatile bool _isClosing, _isQueued;
     private bool _mayHaveFiles;
 
     /// <summary>Bytes of the files that were loaded or written. Any thread.</summary>
@@ -41,12 +45,13 @@ internal sealed class KeyFiles(IFileSystem files, string directory, FasterStoreO
     public bool TryLoad(StoreManifest manifest, long from, RecoveredRecords into)
     {
         var page = from / _pageBytes;
-        if (!options.UsesKeyFiles || manifest.HasChains || page >= manifest.Tail / _pageBytes || !files.FileExists(PathOf(page)))
+        var usesFiles = options.UsesKeyFiles || options.KeepsDamage;
+        if (!usesFiles || manifest.HasChains || page >= manifest.Tail / _pageBytes || !files.FileExists(PathOf(page)))
             return false;
         try
         {
             using var file = new KeyFile(files.OpenForReading(PathOf(page)), page, options.Keys);
-            if (file.TryReadScope() is { } scope && scope.From <= from && scope.Checksum == ChecksumOf(scope.LastBlock))
+            if (options.TrustsKeyFiles && file.TryReadScope() is { } scope && scope.From <= from && IsUsable(file, scope, from))
             {
                 while (!file.IsAtEnd && file.TryReadFrame(out var run))
                     into.AddRun(run);
@@ -98,12 +103,17 @@ internal sealed class KeyFiles(IFileSystem files, string directory, FasterStoreO
         Follow(manifest);
     }
 
-    /// <summary>Makes the next start read a damaged part of the log, so that it replaces the store. Any thread.</summary>
+    /// <summary>Makes the next start read a damaged part of the log, so that it replaces the store if it can. Any thread.</summary>
     public void OnDamage(long from, long to) => Attempt(() =>
     {
-        _hasDamage = true;
         for (var page = from / _pageBytes; page * _pageBytes < to; page++)
-            Delete(page);
+        {
+            if (_damaged.GetOrAdd(page, false) || !_lengths.ContainsKey(page))
+                continue;
+            using var file = new KeyFile(files.Open(PathOf(page), OpenMode.Existing), page, options.Keys);
+            file.NoteDamage();
+            _damaged[page] = true;
+        }
     });
 
     /// <summary>Completes the files of the newest pages.</summary>
@@ -125,6 +135,29 @@ internal sealed class KeyFiles(IFileSystem files, string directory, FasterStoreO
         }
     }
 
+    private bool IsUsable(KeyFile file, KeyFileScope scope, long from)
+    {
+        if (file.IsOfDamagedPage && !options.KeepsDamage)
+            return false;
+        try
+        {
+            if (scope.Checksum != ChecksumOf(scope.LastBlock))
+                return false;
+            if (!file.IsOfDamagedPage)
+                return true;
+        }
+        catch (StoreDamagedException) when (options.KeepsDamage)
+        {
+            // The number of keys must still be that of the manifest.
+        }
+
+        device.ReportDamage(from, from + 1);
+        return true;
+    }
+
+    /// <summary>A start that keeps damage may not know yet where it is.</summary>
+    private bool MayBeDamaged(long page) => _damaged.ContainsKey(page) || (options.KeepsDamage && _damaged.IsEmpty);
+
     /// <summary>A shorter log is usually loaded into the pages anyway, and compaction soon replaces it.</summary>
     private bool IsLong(StoreManifest manifest) => manifest.Tail - manifest.Begin > Math.Min(options.MemoryBytes / 2, 4 * _pageBytes);
 
@@ -132,7 +165,8 @@ internal sealed class KeyFiles(IFileSystem files, string directory, FasterStoreO
     {
         _isQueued = false;
         var (first, present) = (manifest.Begin / _pageBytes, ListPages());
-        foreach (var page in present.TakeWhile(page => page < first || IsSpaceNeeded))
+        var dispensable = present.Where(page => page < first || !MayBeDamaged(page));
+        foreach (var page in dispensable.TakeWhile(page => page < first || IsSpaceNeeded))
             Attempt(() => Delete(page));
         var end = IsLong(manifest) ? manifest.Tail / _pageBytes : 0;
         var lastAtClose = end - 1 - (options.MemoryBytes / _pageBytes);
@@ -140,9 +174,9 @@ internal sealed class KeyFiles(IFileSystem files, string directory, FasterStoreO
         SlabPool? pool = null;
         for (var page = end - 1; page >= first && ReferenceEquals(_newest, manifest) && (!_isClosing || page >= lastAtClose); page--)
         {
-            if (present.BinarySearch(page) >= 0)
+            if (present.BinarySearch(page) >= 0 || _unreadable.Contains(page))
                 continue;
-            if (_hasDamage || device.Failure is not null || files.FreeBytes(directory) - (2 * _pageBytes) < options.KeptFreeBytes)
+            if (device.Failure is not null || files.FreeBytes(directory) - (2 * _pageBytes) < options.KeptFreeBytes)
                 return;
             Write(manifest, page, batch ??= new((int)Math.Clamp(_pageBytes / PageBytesPerRunKey, 64, 1 << 14)), pool ??= new());
         }
@@ -164,6 +198,9 @@ internal sealed class KeyFiles(IFileSystem files, string directory, FasterStoreO
             file.EndWriting(new(from, StoreRecovery.BlockStart(last), ChecksumOf(StoreRecovery.BlockStart(last))));
             _lengths[page] = file.Length;
             isWritten = true;
+            // The page cache can have a good copy of a damaged block.
+            if (_damaged.ContainsKey(page))
+                file.NoteDamage();
 
             void WriteRun()
             {
@@ -174,6 +211,8 @@ internal sealed class KeyFiles(IFileSystem files, string directory, FasterStoreO
         catch (StoreDamagedException damage) when (from >= device.ReclaimedEnd)
         {
             Damage = damage.Message;
+            _unreadable.Add(page);
+            device.ReportDamage(from, from + 1);
             batch.Clear();
         }
         finally

@@ -10,6 +10,9 @@ internal sealed class LiveRecords(IReadOnlyDictionary<Incarnation, StoreSpace> s
     private Incarnation _incarnation;
     private StoreSpace? _space;
 
+    /// <summary>Number of refused records whose space the checkpoint does not name.</summary>
+    public long OfOtherSpaces { get; private set; }
+
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     public bool Contains(ReadOnlySpan<byte> storedKey, long address)
     {
@@ -20,6 +23,8 @@ internal sealed class LiveRecords(IReadOnlyDictionary<Incarnation, StoreSpace> s
             spaces.TryGetValue(incarnation, out _space);
         }
 
+        if (_space is null && address >= logBegin)
+            OfOtherSpaces++;
         return address >= logBegin && _space is not null && !_space.Removed.Contains(storedKey[Incarnation.Size..], address);
     }
 }

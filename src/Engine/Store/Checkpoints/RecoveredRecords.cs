@@ -16,7 +16,7 @@ internal sealed class RecoveredRecords : IDisposable
     private readonly BatchPipeline _pipeline;
     private readonly KeySorter _sorter;
     private readonly IndexBuilder _builder;
-    private readonly LiveRecords _live;
+    private readonly LiveRecords _live, _merged;
     private bool _hasExpiries;
 
     /// <summary>The space whose index the worker is building.</summary>
@@ -35,10 +35,14 @@ internal sealed class RecoveredRecords : IDisposable
     {
         _spaces = spaces;
         _live = new LiveRecords(spaces, logBegin);
-        _sorter = new KeySorter(_pool, keys, roomyBytes) { IsLive = new LiveRecords(spaces, logBegin).Contains };
+        _merged = new LiveRecords(spaces, logBegin);
+        _sorter = new KeySorter(_pool, keys, roomyBytes) { IsLive = _merged.Contains };
         _builder = new IndexBuilder(_pool);
         _pipeline = new BatchPipeline(batchRecords, worker) { OnFilled = addToHashIndex, Consumer = _sorter.Add };
     }
+
+    /// <inheritdoc cref="LiveRecords.OfOtherSpaces"/>
+    public long OfOtherSpaces => _live.OfOtherSpaces + _merged.OfOtherSpaces;
 
     /// <summary>Adds the next record of the log, unless it is known to be garbage.</summary>
     /// <param name="storedKey">The key as stored in FASTER.</param>

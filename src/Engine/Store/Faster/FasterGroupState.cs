@@ -163,6 +163,14 @@ internal sealed class FasterGroupState : IGroupState, IDisposable
             _store.QueuePrefetch(target.Incarnation, key, valueLength);
     }
 
+    public bool IsCold => _store.IsCold;
+
+    public void RequestFromDisk(Space space, ReadOnlySpan<byte> key)
+    {
+        if (GetSpace(space) is { } found)
+            _store.RequestFromDisk(found, key);
+    }
+
     public void PrepareWrite(int bytes) => _store.PrepareWrite(bytes);
 
     public void PrefetchQueued() => _store.PrefetchQueued();

@@ -41,6 +41,9 @@ public sealed class FasterStateStore : IStateStore
     /// </summary>
     private const double MutableShare = 0.5;
 
+    /// <summary>Number of records that are requested ahead after one that the page cache lacked.</summary>
+    private const int ColdRequests = 256;
+
     /// <summary>First address of FASTER's log.</summary>
     private const long FirstAddress = 64;
 
@@ -77,6 +80,9 @@ public sealed class FasterStateStore : IStateStore
     private long _serial;
     private long _measuredTail;
     private bool _hasSkippedValues;
+
+    // Further requests that may find their records cached. Threads that read the disk set it too; a lost update does no harm.
+    private int _coldRequests;
     private bool _disposed;
 
     private FasterStateStore(IFileSystem files, string directory, FasterStoreOptions options, StoreManifest manifest)
@@ -183,7 +189,13 @@ public sealed class FasterStateStore : IStateStore
         _diskSpace.IsShortOfSpace || _compactor.HasWork || (_diskSpace.IsTight && _diskSpace.UnwrittenBytes >= Options.PageBytes)
         || _window.ShouldTrim || _window.Addresses.ShouldShrink || CanEndChains;
 
-    public string? CompactionDamage => ScanDamage?.Message ?? _keyFiles.Damage;
+    /// <remarks>A store that was opened with its damage has nothing new to report.</remarks>
+    public string? CompactionDamage => Options.KeepsDamage ? null : ScanDamage?.Message ?? _keyFiles.Damage;
+
+    public IReadOnlyList<LostRecord> LostRecords => _compactor.Lost;
+
+    /// <remarks>Compaction stands still on a full disk, and during some commands.</remarks>
+    public bool IsCompactionOverdue => _compactor.IsOverdue && CompactionHolds == 0 && !_device.IsDiskFull;
 
     internal FasterStoreOptions Options { get; }
 
@@ -267,11 +279,20 @@ public sealed class FasterStateStore : IStateStore
     public static FasterStateStore Open(IFileSystem files, string directory, FasterStoreOptions options)
     {
         options.Validate();
-        return StoreRecovery.OpenNewest(
-            files, directory, options,
-            create: manifest => new FasterStateStore(files, directory, options, manifest),
-            load: (store, manifest) => store.Load(files, manifest),
-            start: (store, manifest) => store.Start(manifest));
+        try
+        {
+            return StoreRecovery.OpenNewest(
+                files, directory, options,
+                create: manifest => new FasterStateStore(files, directory, options, manifest),
+                load: (store, manifest) => store.Load(files, manifest),
+                start: (store, manifest) => store.Start(manifest));
+        }
+        catch (WrongKeyFilesException)
+        {
+            var store = Open(files, directory, options with { TrustsKeyFiles = false });
+            options.OnRepaired?.Invoke($"the key files in {directory} did not have the keys of the store");
+            return store;
+        }
     }
 
     /// <remarks>On a full disk, accepted entries may exceed <see cref="PageLimit"/>, because a waiting entry would block reads for long.</remarks>
@@ -420,6 +441,9 @@ public sealed class FasterStateStore : IStateStore
 
     /// <inheritdoc cref="HybridLogDevice.ScanDamage"/>
     internal StoreDamagedException? ScanDamage => _device.ScanDamage;
+
+    /// <inheritdoc cref="HybridLogDevice.DamagedEnd"/>
+    internal long DamagedEnd => _device.DamagedEnd;
 
     /// <summary>Throws the failure that ended the store, if any.</summary>
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -615,7 +639,23 @@ public sealed class FasterStateStore : IStateStore
     internal bool TryReadEvicted(long address, bool canWait, PooledBuffer? value, out RecordHeader header)
     {
         header = default;
-        return address < _kv.Log.HeadAddress && _evicted.TryRead(address, canWait, value, out header);
+        if (address >= _kv.Log.HeadAddress)
+            return false;
+        var isRead = _evicted.TryRead(address, canWait, value, out header);
+        if (canWait || !isRead)
+            _coldRequests = ColdRequests;
+        return isRead;
+    }
+
+    /// <inheritdoc cref="IGroupState.IsCold"/>
+    internal bool IsCold => _coldRequests > 0;
+
+    /// <inheritdoc cref="IGroupState.RequestFromDisk"/>
+    internal void RequestFromDisk(StoreSpace space, ReadOnlySpan<byte> key)
+    {
+        var isMissed = space.Keys.TryGet(key, out var entry) && entry.Address < _kv.Log.HeadAddress
+            && !_evicted.Request(entry.Address, StoreSpace.RecordSize(key.Length, entry.ValueLength));
+        _coldRequests = isMissed ? ColdRequests : Math.Max(0, _coldRequests - 1);
     }
 
     /// <summary>Reads the record at an address from a key index. Any thread.</summary>
@@ -702,10 +742,11 @@ public sealed class FasterStateStore : IStateStore
         if (manifest.Tail == 0)
             return;
         // An earlier version writes no copy, and no redundancy. It may have left that of blocks which it has replaced.
-        if (!manifest.HasCopy(files, _directory))
+        if (!manifest.HasCopy(files, _directory) && !Options.KeepsDamage)
             _device.Verify(StoreRecovery.BlockStart(manifest.Begin), StoreRecovery.BlockStart(manifest.Tail), protects: true);
         var entries = CheckpointLoader.LoadRecords(
-            _kv, manifest, _device, _keyFiles, _memory, _window, _spaces, Options.OpeningBytes - _chains.TableBytes, _maintenance);
+            _kv, manifest, _device, _keyFiles, _memory, _window, _spaces, Options.KeepsDamage, Options.OpeningBytes - _chains.TableBytes,
+            _maintenance);
         Sweeper?.Entries = entries;
         _hasSkippedValues = _keyFiles.Bytes > 0;
         if (_hasSkippedValues)

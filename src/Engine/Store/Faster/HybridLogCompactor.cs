@@ -10,7 +10,7 @@ namespace RaftKv.Engine.Store.Faster;
 /// <summary>
 /// Reclaims the garbage of the store's log: copies the live records of its oldest piece to the tail, then moves the log's begin
 /// behind that piece. This frees the piece's memory at once, and its disk space two checkpoints later.
-/// Compaction runs while the garbage exceeds <see cref="AllowedGarbage"/>, however it arose. Writes only add to the speed.
+/// Compaction runs while the garbage exceeds <see cref="AllowedGarbage"/>, however it arose, or the log has damage. Writes only add to the speed.
 /// The maintenance thread reads the piece and skips pages without live records. Between entries, the shard's thread copies live
 /// records at the <see cref="CompactionPace"/>.
 /// FASTER's own compaction would move records without updating the key indexes.
@@ -44,7 +44,7 @@ internal sealed class HybridLogCompactor(
     private const int MemoryPauseSteps = 250;
 
     private readonly PooledBuffer _records = new();
-    private readonly CompactionPace _pace = new();
+    private readonly CompactionPace _pace = new(allowedDebt: store.Options.PageBytes / 8);
     private readonly CompactionPass _pass = new(store, log.BeginAddress);
     private readonly long _pageBytes = store.Options.PageBytes;
     private readonly long _stepBytes = store.Options.StepBytes;
@@ -71,8 +71,10 @@ internal sealed class HybridLogCompactor(
     private volatile bool _isReading;
     private volatile int _stepsToSkip;
 
-    /// <summary>Set when live records cannot be read. They stay where they are, and with them the log behind.</summary>
-    private volatile bool _isStopped;
+    // True if no scan can read the record at _next. The reading thread then finds the gap.
+    private bool _isAtDamage;
+    private DamagedGap? _gap;
+    private long _tailAtGap;
 
     // Scans consecutive pages that contain live records. Null between two scans. Used by the reading thread during a read.
     private LogScan? _scan;
@@ -83,8 +85,14 @@ internal sealed class HybridLogCompactor(
 
     public ReplacedRecords Replaced { get; } = new(Math.Min(store.Options.MemoryBytes, 128 << 20), log.BeginAddress);
 
+    /// <summary>The unreadable records for which compaction waits. They stay where they are, and with them the log behind.</summary>
+    public IReadOnlyList<LostRecord> Lost { get; private set; } = [];
+
     /// <summary>True if <see cref="StepWithoutEntries"/> should be called.</summary>
-    public bool HasWork => !_isStopped && (IsCompacting || AwaitsCheckpoint);
+    public bool HasWork => Lost.Count == 0 && (IsCompacting || AwaitsCheckpoint);
+
+    /// <inheritdoc cref="IStateStore.IsCompactionOverdue"/>
+    public bool IsOverdue => _pace.IsOverdue && _stepsToSkip == 0;
 
     /// <summary>True if compaction has work, and does not wait for space that only others can free.</summary>
     public bool IsReclaiming =>
@@ -118,7 +126,10 @@ internal sealed class HybridLogCompactor(
         Math.Max(store.Options.CompactionFloor / 4, (long)(store.LiveBytes * store.Options.MaxGarbage / (1 - store.Options.MaxGarbage)))
         + (log.TailAddress < _replayEnd ? store.Options.CompactionFloor / 2 : 0);
 
-    private bool IsWorthCopying => Garbage > AllowedGarbage || (store.IsDiskTight && HasGarbageForTightDisk());
+    /// <summary>Damage can reach further than it is known, so its whole page goes.</summary>
+    private bool HasDamage => log.BeginAddress < ((store.DamagedEnd + _pageBytes - 1) & -_pageBytes);
+
+    private bool IsWorthCopying => Garbage > AllowedGarbage || HasDamage || (store.IsDiskTight && HasGarbageForTightDisk());
 
     /// <summary>Continues compaction after an entry, or starts it if necessary.</summary>
     public void StepAfterEntry()
@@ -144,7 +155,7 @@ internal sealed class HybridLogCompactor(
                 return;
         }
 
-        _pace.BeginStepAfterEntry(grown);
+        _pace.BeginStepAfterEntry(grown, isFarBehind: Garbage > AllowedGarbage + store.Options.MemoryBytes);
         ContinueCopying();
     }
 
@@ -185,7 +196,7 @@ internal sealed class HybridLogCompactor(
 
     private void ContinueCopying()
     {
-        if (_isReading || _isStopped || _stepsToSkip > 0)
+        if (_isReading || _stepsToSkip > 0)
             return;
         if (Volatile.Read(ref _error) is { } error)
             throw new StoreFailedException("the store's log could not be read for compaction", error);
@@ -230,6 +241,9 @@ internal sealed class HybridLogCompactor(
             return;
         Sometimes.Reached(Sometimes.StoreLogCut);
         using var slot = EpochSlot.Hold();
+        // A start reads the log that its checkpoint names.
+        if (HasDamage)
+            _freeUntil = _truncateAt & -_stepBytes;
         log.ShiftBeginAddress(_truncateAt);
         Replaced.MoveBegin(_truncateAt);
         _truncateAt = 0;
@@ -248,7 +262,7 @@ internal sealed class HybridLogCompactor(
     private bool TryBegin()
     {
         var begin = log.BeginAddress;
-        if (_isStopped || _truncateAt != 0 || !IsWorthCopying)
+        if (_truncateAt != 0 || !IsWorthCopying)
             return false;
         // On a tight disk, checkpoints do this, and they also let the write-ahead log shrink.
         if (!store.IsDiskTight)
@@ -268,6 +282,12 @@ internal sealed class HybridLogCompactor(
     {
         _records.Clear();
         _nextRecord = 0;
+        if (_isAtDamage)
+        {
+            FindGap();
+            return;
+        }
+
         if (_scan is null)
         {
             while (_next < _end && store.Usage.IsGarbage(_next))
@@ -281,14 +301,45 @@ internal sealed class HybridLogCompactor(
             _spaces = store.Spaces.Values.Where(space => space.Keys.Count > 0).Select(space => space.Incarnation).ToHashSet();
         }
 
-        _isReading = true;
         var scan = _scan;
         // No second read may come before the next entry.
         var enough = Math.Clamp(_pace.EntryDebt, _readBytes, MaxReadBytes);
+        BeginReading(() => ReadRecords(scan, enough));
+    }
+
+    private void FindGap()
+    {
+        var indexes = store.Spaces.Values.Select(space => (space, space.Keys.FreezeRoot())).ToList();
+        var limit = GetImmutablePageEnd(_next);
+        _tailAtGap = log.TailAddress;
+        BeginReading(() => _gap = new DamagedGap(store, indexes, _next, limit, (key, value) => Buffer(_next, key, value)));
+    }
+
+    private void BeginReading(Action read)
+    {
+        _isReading = true;
         if (maintenance is null)
-            ReadRecords(scan, enough);
+            Read();
         else
-            maintenance.Post(() => ReadRecords(scan, enough));
+            maintenance.Post(Read);
+
+        void Read()
+        {
+            try
+            {
+                read();
+            }
+            catch (IOException exception)
+            {
+                Volatile.Write(ref _error, exception);
+            }
+            catch (OutOfMemoryException)
+            {
+                RetryLaterFrom(_next);
+            }
+
+            _isReading = false;
+        }
     }
 
     private long GetImmutablePageEnd(long address) => Math.Min(log.SafeReadOnlyAddress, address - address % _pageBytes + _pageBytes);
@@ -301,57 +352,44 @@ internal sealed class HybridLogCompactor(
     /// </summary>
     private void ReadRecords(LogScan scan, long enough)
     {
-        var unread = scan.NextAddress;
-        try
+        for (_next = scan.NextAddress; _records.Length < enough; _next = scan.NextAddress)
         {
-            for (; _records.Length < enough; unread = scan.NextAddress)
+            if (_next >= _end || !scan.MoveNext(out var info))
             {
-                if (scan.NextAddress >= _end || !scan.MoveNext(out var info))
-                {
-                    _next = scan.NextAddress;
-                    scan.Dispose();
-                    _scan = null;
-                    break;
-                }
-
-                var key = scan.Key;
-                if (info.Tombstone || Replaced.Contains(scan.Address) || !_spaces.Contains(Incarnation.Read(key)))
-                    continue;
-                var value = scan.Value;
-                if (value.Length >= MaxReadBytes)
-                    store.PrepareWrite(key.Length + value.Length);
-                // One allocation, so that a failure leaves no part of a record.
-                var head = _records.GetSpan(RecordHead + key.Length + value.Length);
-                BinaryPrimitives.WriteInt64LittleEndian(head, scan.Address);
-                BinaryPrimitives.WriteInt32LittleEndian(head[8..], key.Length);
-                BinaryPrimitives.WriteInt32LittleEndian(head[12..], value.Length);
-                _records.Advance(RecordHead);
-                _records.Write(key);
-                _records.Write(value);
+                _next = scan.NextAddress;
+                _isAtDamage = scan.IsBlocked && _next < _end;
+                scan.Dispose();
+                _scan = null;
+                break;
             }
 
-            // A failed read ends the scan.
-            store.ThrowIfFailed();
-            if (store.ScanDamage is not null)
-                _isStopped = true;
-        }
-        catch (IOException exception)
-        {
-            Volatile.Write(ref _error, exception);
-        }
-        catch (OutOfMemoryException)
-        {
-            RetryLaterFrom(unread);
+            if (!info.Tombstone && !Replaced.Contains(scan.Address) && _spaces.Contains(Incarnation.Read(scan.Key)))
+                Buffer(scan.Address, scan.Key, scan.Value);
         }
 
-        _isReading = false;
+        // A failed read ends the scan.
+        store.ThrowIfFailed();
+    }
+
+    private void Buffer(long address, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+    {
+        if (value.Length >= MaxReadBytes)
+            store.PrepareWrite(key.Length + value.Length);
+        // One allocation, so that a failure leaves no part of a record.
+        var head = _records.GetSpan(RecordHead + key.Length + value.Length);
+        BinaryPrimitives.WriteInt64LittleEndian(head, address);
+        BinaryPrimitives.WriteInt32LittleEndian(head[8..], key.Length);
+        BinaryPrimitives.WriteInt32LittleEndian(head[12..], value.Length);
+        _records.Advance(RecordHead);
+        _records.Write(key);
+        _records.Write(value);
     }
 
     /// <summary>Ends the scan. After a pause, another one begins at an address below which all live records are copied or buffered.</summary>
     private void RetryLaterFrom(long address)
     {
         _scan?.Dispose();
-        (_scan, _next) = (null, address);
+        (_scan, _next, _gap, _isAtDamage) = (null, address, null, false);
         _stepsToSkip = MemoryPauseSteps;
     }
 
@@ -364,11 +402,13 @@ internal sealed class HybridLogCompactor(
                 if (!_pace.CanContinue || !TryCopyNext())
                     return;
             }
+            if (_gap is not null && !TryPass(_gap))
+                return;
             if (_next >= _end && _scan is null)
                 break;
             ReadNextRecords();
-            // The read may have ended already, and failed or found damage: the log's begin must stay before it.
-            if (_isReading || _isStopped || _stepsToSkip > 0 || Volatile.Read(ref _error) is not null)
+            // The read may have ended already, and failed: the log's begin must stay before it.
+            if (_isReading || _stepsToSkip > 0 || Volatile.Read(ref _error) is not null)
                 return;
         }
         _truncateAt = _next;
@@ -378,6 +418,21 @@ internal sealed class HybridLogCompactor(
         // Releases the buffer that large values needed.
         if (_records.Capacity > 4 * _readBytes)
             _records.Dispose();
+    }
+
+    private bool TryPass(DamagedGap gap)
+    {
+        var isLive = gap.HasLiveRecords(store);
+        // The disk may have failed only for a moment, so the scan tries again when the wait has cost some space.
+        if (isLive && log.TailAddress - _tailAtGap < store.Options.MemoryBytes)
+        {
+            Lost = gap.Lost;
+            PauseAt(_next);
+            return false;
+        }
+
+        (_next, _gap, _isAtDamage, Lost) = (isLive ? _next : gap.End, null, false, []);
+        return true;
     }
 
     /// <summary>Copies the next record if it is live. False if there is no room for the copy.</summary>

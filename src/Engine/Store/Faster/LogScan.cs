@@ -9,7 +9,7 @@ namespace RaftKv.Engine.Store.Faster;
 /// Reads an immutable range of the store's log through a small buffer, while another thread evicts its records. The range begins and ends
 /// between records. Used by one thread at a time.
 /// Invariant: each live record is returned once, in order, whenever it leaves the memory (LogScanTests).
-/// An unreadable block ends the scan, so the caller must check the store for damage and failure afterwards.
+/// An unreadable block ends the scan, so the caller must check <see cref="IsBlocked"/> and the store's failure afterwards.
 /// </summary>
 /// <remarks>
 /// A record is <c>RecordInfo (8)</c>, <c>length (4) key</c> and <c>length (4) value</c>, each padded to a multiple of 8 bytes. Unused space
@@ -23,11 +23,15 @@ internal sealed class LogScan(LogMemory memory, FasterStoreOptions options, long
     private long _bufferAddress;
     private Range _key;
     private Range _value;
+    private bool _isNearDamage;
 
     public long Address { get; private set; }
 
     /// <summary>The boundary behind the current record.</summary>
     public long NextAddress { get; private set; } = from;
+
+    /// <summary>True if the scan has ended because the record at <see cref="NextAddress"/> is unreadable.</summary>
+    public bool IsBlocked { get; private set; }
 
     public ReadOnlySpan<byte> Key => _buffer.Span[_key];
 
@@ -87,9 +91,16 @@ internal sealed class LogScan(LogMemory memory, FasterStoreOptions options, long
         var limit = Math.Min(to, (NextAddress & -options.PageBytes) + options.PageBytes);
         Invariant.That(NextAddress + bytes <= limit, $"the record at {NextAddress} of the store's log reaches past {limit}");
         _bufferAddress = NextAddress & -HybridLogDevice.BlockSize;
-        var end = Math.Max(NextAddress + Pad(bytes), _bufferAddress + Math.Max(HybridLogDevice.BlockSize, options.StepBytes / 8));
+        var needed = (NextAddress + bytes + HybridLogDevice.BlockSize - 1) & -HybridLogDevice.BlockSize;
+        _isNearDamage = _isNearDamage || !TryRead(Math.Min(limit, Math.Max(needed, _bufferAddress + (options.StepBytes / 8))));
+        IsBlocked = _isNearDamage && !TryRead(Math.Min(limit, needed));
+        return !IsBlocked;
+    }
+
+    private bool TryRead(long end)
+    {
         _buffer.Clear();
-        _buffer.SetLength((int)(Math.Min(limit, end) - _bufferAddress));
+        _buffer.SetLength((int)(end - _bufferAddress));
         return memory.TryRead(_bufferAddress, _buffer.WritableSpan);
     }
 }

@@ -103,6 +103,15 @@ public sealed record FasterStoreOptions
     /// <summary>False to write no key files, and to verify every block of the log at the start. Defaults to true.</summary>
     public bool UsesKeyFiles { get; init; } = true;
 
+    /// <summary>
+    /// True to take the keys of damaged pages from their key files, for a store that did not open and that no other node can replace.
+    /// The records in the damaged blocks stay unreadable.
+    /// </summary>
+    public bool KeepsDamage { get; init; }
+
+    /// <summary>False to read the log instead of the key files, which are then written again.</summary>
+    internal bool TrustsKeyFiles { get; init; } = true;
+
     /// <summary>True to run all I/O on the caller's thread, for deterministic tests.</summary>
     public bool IsSynchronous { get; init; }
 
@@ -114,6 +123,9 @@ public sealed record FasterStoreOptions
 
     /// <summary>Gets a description of the damage when an earlier checkpoint takes the place of a damaged one.</summary>
     public Action<string>? OnCheckpointSkipped { get; init; }
+
+    /// <summary>Gets a description of damage that a start has repaired.</summary>
+    public Action<string>? OnRepaired { get; init; }
 
     /// <summary>Disk space that parities and key files leave. With less, the disk would soon be tight (<see cref="DiskSpaceMonitor"/>).</summary>
     internal long KeptFreeBytes => WritesParities ? 3 * (LogHeadroomBytes + ReserveBytes) : long.MaxValue;

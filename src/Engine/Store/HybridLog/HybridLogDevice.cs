@@ -48,6 +48,7 @@ internal sealed class HybridLogDevice : StorageDeviceBase
     private StoreDamagedException? _scanDamage;
     private volatile bool _isDiskFull;
     private long _unwritten;
+    private long _damagedEnd;
 
     /// <summary>Opens the existing segments.</summary>
     /// <param name="directory">Directory of the segments.</param>
@@ -135,10 +136,16 @@ internal sealed class HybridLogDevice : StorageDeviceBase
     /// <summary>Receives a range of the log with a block that cannot be restored. Called by the thread that has read it.</summary>
     public Action<long, long>? OnDamage { get; set; }
 
+    /// <summary>All reported damage is below this address.</summary>
+    public long DamagedEnd => Volatile.Read(ref _damagedEnd);
+
     public void ReportDamage(long from, long to)
     {
-        if (from >= ReclaimedEnd)
-            OnDamage?.Invoke(from, to);
+        if (from < ReclaimedEnd)
+            return;
+        for (var end = DamagedEnd; end < to; end = DamagedEnd)
+            Interlocked.CompareExchange(ref _damagedEnd, to, end);
+        OnDamage?.Invoke(from, to);
     }
 
     /// <inheritdoc cref="HybridLogBlocks.Verify(long, long, bool)"/>

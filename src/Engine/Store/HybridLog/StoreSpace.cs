@@ -26,6 +26,8 @@ internal sealed class StoreSpace(Incarnation incarnation, uint group, Space name
     /// <summary>Prefix of the keys in FASTER.</summary>
     public Incarnation Incarnation { get; } = incarnation;
 
+    public uint Group => group;
+
     /// <summary>Partition and keyspace.</summary>
     public Space Name { get; set; } = name;
 

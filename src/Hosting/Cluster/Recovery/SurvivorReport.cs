@@ -13,6 +13,9 @@ internal sealed record SurvivorReport(IReadOnlyList<string> Others, IReadOnlyLis
 
     public IReadOnlyList<UnclaimedPartition> Unclaimed { get; init; } = [];
 
+    /// <summary>Number of keys whose values lie in damaged blocks.</summary>
+    public long UnreadableKeys { get; init; }
+
     /// <summary>Tenants that lack partitions.</summary>
     public IReadOnlyList<string> Incomplete => [.. Missing.Select(m => m.Tenant).Distinct().Order(StringComparer.Ordinal)];
 
@@ -41,6 +44,9 @@ internal sealed record SurvivorReport(IReadOnlyList<string> Others, IReadOnlyLis
 
     /// <summary>True if tenants lose whole partitions, and not only their latest writes.</summary>
     public bool HasLoss => Missing.Count > 0 || Unclaimed.Count > 0;
+
+    /// <summary>True if the operator must accept more than the loss of the latest writes.</summary>
+    public bool NeedsAcceptance => HasLoss || UnreadableKeys > 0;
 }
 
 /// <summary>A part of a tenant that the survivor lacks. The description is a clause that names the part and the cause.</summary>

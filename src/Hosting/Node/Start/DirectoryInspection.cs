@@ -32,6 +32,8 @@ internal sealed class DirectoryInspection
     /// <summary>Remedy for data that no other node has.</summary>
     public const string FromBackup = $"no other node has this data: {Advice.Restore}";
 
+    private const string KeepReadable = "copy the directory, then start the node: it serves all that is readable";
+
     private readonly OverlayFileSystem _files;
     private readonly IFileSystem _disk;
     private readonly string _path;
@@ -44,6 +46,7 @@ internal sealed class DirectoryInspection
     private readonly Dictionary<uint, (long Keys, long Bytes)> _partitions = [];
     private readonly Dictionary<uint, ulong> _applied = [];
     private readonly List<TenantRecordOf> _records = [];
+    private readonly List<UnreadableKeys> _unreadable = [];
 
     private DirectoryInspection(IFileSystem disk, string path, MasterKey? master, Action<string> progress)
     {
@@ -115,6 +118,7 @@ internal sealed class DirectoryInspection
             AddGroup(group.Group, group, default, 0, 0, null);
         _report.Groups.Sort((a, b) => a.Group.CompareTo(b.Group));
         AddTenants();
+        _unreadable.ForEach(AddFindings);
         if (_report.IsSound)
             Rehearse(members!.Find(identity.Number), remedy);
     }
@@ -207,11 +211,11 @@ internal sealed class DirectoryInspection
         if (DamagedStore.Exists(_files, directory))
             _report.Findings.Add(new($"'store-{number}' holds files of a damaged store, which the node has replaced",
                 "keep the node running until it has all data from the other nodes; it then deletes these files"));
+        // New parities would stay in memory: 3 % of the store.
+        var options = FasterStoreOptions.ForTools with { IsSynchronous = true, Keys = _keys, WritesParities = false };
         try
         {
             var newest = Checkpoints().LastOrDefault();
-            // New parities would stay in memory: 3 % of the store.
-            var options = FasterStoreOptions.ForTools with { IsSynchronous = true, Keys = _keys, WritesParities = false };
             using var store = FasterStateStore.Open(_files, directory, options);
             // A start deletes damaged checkpoints that are newer than the one that it uses.
             if (newest is not null && !_files.FileExists(Path.Combine(directory, newest)))
@@ -225,10 +229,44 @@ internal sealed class DirectoryInspection
         catch (Exception e) when (e is StoreDamagedException or InvalidDataException)
         {
             _report.Stores.Add(new(number, bytes, IsIntact: false));
-            _report.Findings.Add(new(Sentence(e), remedy));
+            var isReadable = e is StoreDamagedException && TryFindUnreadable(directory, options with { KeepsDamage = true });
+            _report.Findings.Add(new(Sentence(e), isReadable && !hasPeers ? KeepReadable : remedy));
         }
 
         IEnumerable<string> Checkpoints() => _files.List(directory).Where(n => n.StartsWith("manifest-", StringComparison.Ordinal));
+    }
+
+    /// <summary>False if a damaged page has no key file, so that its keys are unknown.</summary>
+    private bool TryFindUnreadable(string directory, FasterStoreOptions options)
+    {
+        try
+        {
+            using var store = FasterStateStore.Open(_files, directory, options);
+            if (store.Groups.Contains(NodeConfiguration.MetaGroup))
+                ReadCatalogue(store.Open(NodeConfiguration.MetaGroup));
+            _unreadable.AddRange(UnreadableKeys.Find(store));
+            return true;
+        }
+        catch (Exception e) when (e is StoreDamagedException or UnreadableRecordException)
+        {
+            return false;
+        }
+    }
+
+    private void AddFindings(UnreadableKeys keys)
+    {
+        var tenant = keys.Partition == 0 ? TenantRecord.Default
+            : _records.Find(known => known.Record.Partitions.Any(p => p.Number == keys.Partition)).Name;
+        var owner = keys.Group == NodeConfiguration.MetaGroup ? "the list of tenants"
+            : tenant is null ? $"partition {keys.Partition}" : $"tenant {tenant}";
+        var names = string.Join(", ", keys.Names.Select(name => $"'{name}'"))
+            + (keys.Count > keys.Names.Count ? $" and {keys.Count - keys.Names.Count} more" : "");
+        if (keys.Count > 0)
+            _report.Findings.Add(new($"{owner} has lost the saved values of these keys: {names}",
+                "if the running node still cannot read such a key, write it again or delete it, alone and outside a transaction"));
+        if (keys.OtherRecords > 0)
+            _report.Findings.Add(new($"{owner} has lost {keys.OtherRecords} records of collections, locks or the node",
+                "unless another node has them, restore a backup"));
     }
 
     private void ReadGroup(IGroupState state, IReadOnlyDictionary<uint, WalRecoveredGroup>? log, string remedy)

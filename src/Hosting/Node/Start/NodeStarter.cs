@@ -93,11 +93,23 @@ internal static class NodeStarter
             LogHeadroomBytes = SegmentsAhead * options.LogSegmentBytes,
             UnwrittenBytesByStore = neighbours,
             Drops = new(),
+            // A recovery must use the checkpoint that its inspection has verified.
+            UsesKeyFiles = !isAlone,
+            OnRepaired = damage => NodeLog.DamageRestored(NodeLog.Create(loggers), damage),
             IsSynchronous = simulator is not null,
         };
         TcpTransport? transport = null;
         ThreadedDriver? driver = null;
         NodeEnvironment environment = null!;
+        // Many stores take many seconds to create. A start can be cancelled between two of them. The next start
+        // creates the rest, as after a crash.
+        Task<IStateStore> OpenStore(string path, FasterStoreOptions chosen) => Task.Run<IStateStore>(
+            () => FasterStateStore.Open(files, path, chosen with
+            {
+                CanReplayFrom = applied => environment.Log.CanReplayFrom(path, applied),
+                OnCheckpointSkipped = damage => NodeLog.CheckpointSkipped(NodeLog.Create(loggers), path, damage),
+            }),
+            cancellationToken);
         environment = new NodeEnvironment
         {
             Files = new RepairingFileSystem(files),
@@ -106,16 +118,8 @@ internal static class NodeStarter
             Clock = clock,
             Instruments = instruments,
             RandomNumber = RandomNumber,
-            // Many stores take many seconds to create. A start can be cancelled between two of them. The next start
-            // creates the rest, as after a crash.
-            OpenStore = (path, keys) => Task.Run<IStateStore>(
-                () => FasterStateStore.Open(files, path, storeOptions with
-                {
-                    Keys = keys,
-                    CanReplayFrom = applied => environment.Log.CanReplayFrom(path, applied),
-                    OnCheckpointSkipped = damage => NodeLog.CheckpointSkipped(NodeLog.Create(loggers), path, damage),
-                }),
-                cancellationToken),
+            OpenStore = (path, keys) => OpenStore(path, storeOptions with { Keys = keys }),
+            OpenDamagedStore = (path, keys) => OpenStore(path, storeOptions with { Keys = keys, KeepsDamage = true }),
             Bind = (own, registry, versions, starts, handler) => port is null ? new NoTransport()
                 : simulator?.Bind(port.Self.Address, new(own, registry, versions, starts), handler) ?? (transport = new TcpTransport(
                     own, TransportOptionsOf(options, port, () => driver!.Sockets.OfPeers), registry, versions, starts, handler,

@@ -20,7 +20,7 @@ internal static class RecoverCommand
         };
         var acceptsLoss = new Option<bool>("--accept-loss")
         {
-            Description = "Recovers the node although it lacks whole partitions, which begin empty, or is behind the archive",
+            Description = "Recovers the node although it lacks whole partitions, which begin empty, has unreadable values, or is behind the archive",
         };
         var archive = new Option<string?>("--archive")
         {
@@ -105,7 +105,7 @@ internal static class RecoverCommand
                 + (report.Others.Count == 0
                     ? $"{recovery.Name} is already the only member of its cluster. If this directory is a copy that was put back"
                     : $"Use this command only if most nodes of the cluster are permanently lost. To go on without {others}")
-                + $", repeat it with --only-survivor {recovery.Name}{(report.HasLoss || isBehind ? " --accept-loss" : "")}"
+                + $", repeat it with --only-survivor {recovery.Name}{(report.NeedsAcceptance || isBehind ? " --accept-loss" : "")}"
                 + $"{(report.RevisionLead > TimeSpan.Zero ? " --revision-floor N" : "")}.");
             return report is { Others.Count: 0, WasInterrupted: false } ? ExitCode.Ok : ExitCode.Failed;
         }
@@ -114,7 +114,7 @@ internal static class RecoverCommand
             throw new RaftKvStartException($"node {recovery.Name} is behind the backups, so nothing was changed: restore one, or add --accept-loss");
         using (var progress = new Progress())
         {
-            if ((acceptsLoss || !report.HasLoss) && (report.RevisionLead == TimeSpan.Zero || recovery.RevisionFloor is not null))
+            if ((acceptsLoss || !report.NeedsAcceptance) && (report.RevisionLead == TimeSpan.Zero || recovery.RevisionFloor is not null))
                 progress.Report($"{recovery.Name} applies its log");
             await recovery.CarryOutAsync(report, acceptsLoss, cancellation);
         }
@@ -155,6 +155,9 @@ internal static class RecoverCommand
             output.WriteLine($"{node} has no data of {(report.Lost.Count == 1 ? "group" : "groups")} "
                 + $"{string.Join(", ", report.Lost)}: all keys there are lost, and the "
                 + $"{(report.Lost.Count == 1 ? "group begins" : "groups begin")} empty.");
+        if (report.UnreadableKeys > 0)
+            output.WriteLine($"The store of {node} is damaged, so up to {report.UnreadableKeys} of its keys have lost their values. "
+                + "'raftkv doctor' names them.");
         PrintList("These tenants lose all keys of some partitions:", [.. report.Missing.Select(m => $"{m.Tenant}: {m.Description}")]);
         PrintList(
             $"These partitions belong to no tenant that {node} knows, because it has missed a part of a creation, split, restore or drop. Each "
