@@ -252,6 +252,28 @@ public sealed class FairQueueTests : IDisposable
         return answers;
     }
 
+    /// <summary>The groups of other leaders can keep compaction overdue, so the wait has an end of its own.</summary>
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void While_compaction_is_overdue_a_long_write_delays_only_the_next_long_one_of_its_partition(bool catchesUp)
+    {
+        _node.Store.IsCompactionOverdue = true;
+        var first = Put(Busy, 4 << 20);
+        _node.Run(50);
+        ShardFixture.TestOperation[] others = [first, Put(Busy, 30_000), Put(Quiet, 40_000), Put(Quiet, 40_000)];
+        var next = Put(Busy, 40_000);
+        _node.Run(150);
+        Assert.All(others, operation => Assert.Equal(OperationStatus.Completed, operation.Status));
+        Assert.Equal(OperationStatus.Pending, next.Status);
+        _node.Store.IsCompactionOverdue = !catchesUp;
+        _node.Run(catchesUp ? 10 : 100);
+        Assert.Equal(OperationStatus.Completed, next.Status);
+
+        ShardFixture.TestOperation Put(uint partition, int length) =>
+            New(partition, OperationKind.Write, command => PutCommand.Encode(command, "k"u8, new byte[length]));
+    }
+
     private ShardFixture.TestOperation Ask(uint partition, OperationKind kind, string key) => New(partition, kind, command =>
     {
         if (kind == OperationKind.Write)

@@ -106,6 +106,7 @@ internal sealed partial class Shard : IWalCompletion
                 LargeWrites = new(
                     configuration.MaxLargeWriteBytes, configuration.Self, time,
                     group => replicas.Find(group)?.Leader ?? Remotes!.Find(group)?.Leader ?? 0),
+                Brake = new(store, time, group => replicas.Find(group)?.Leader == configuration.Self),
             },
             Readers = new StoreReaders(clock, inbox, host, store.MaxDiskReaders),
             Defects = new DefectLog(logger),

@@ -94,6 +94,8 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
 
     public required LargeWrites LargeWrites { private get; init; }
 
+    public required CompactionBrake Brake { private get; init; }
+
     public TimeDebts Debts => field ??= new TimeDebts(time, _active);
 
     /// <summary>When the background work that has just ended should go on. Beside another active tenant it pauses for its own time.</summary>
@@ -117,7 +119,7 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
                     return true;
                 var command = write.Command.Span;
                 var cost = CostOf(flow, command);
-                if (HasRoom(flow, command, cost) && LargeWrites.CanBegin(flow, SizeOf(flow, command, cost)))
+                if (HasRoom(flow, command, cost) && CanBegin(flow, SizeOf(flow, command, cost)))
                     return true;
             }
 
@@ -417,11 +419,12 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
             return false;
         // A write passes one line after the other. It might never be the first of both in the same round.
         var size = SizeOf(flow, command, cost);
-        var mustWait = !LargeWrites.CanBegin(flow, size);
+        var mustWait = !CanBegin(flow, size);
         flow.HasPassedDebts = isLong && mustWait;
         if (mustWait)
             return false;
         LargeWrites.OnBeginning(flow, size);
+        Brake.OnBeginning(flow, size);
         LogCharges.OnAdmitted(flow, command.Length);
         // The cost of its elements and its time say nothing about the length of a record that later writes may read.
         var bytes = cost <= flow.EstimateCost(SmallestCost) ? cost
@@ -430,6 +433,8 @@ internal sealed class FairQueue(NodeConfiguration configuration, IClock clock, S
         ChargeRound(flow, RequestTime + command.Length);
         return true;
     }
+
+    private bool CanBegin(PartitionFlow flow, int size) => !Brake.MustWait(flow, size) && LargeWrites.CanBegin(flow, size);
 
     /// <summary>Returns the bytes that a write counts as among the large ones: its length, or the stored data that it copies or returns.</summary>
     private int SizeOf(PartitionFlow flow, ReadOnlySpan<byte> command, long cost)
