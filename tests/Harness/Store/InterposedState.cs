@@ -51,6 +51,11 @@ public class InterposedState(IGroupState state) : IGroupState
     /// <summary>Number of records that the applying thread has read although they are on disk.</summary>
     public int DiskReadsByOwner { get; private set; }
 
+    /// <summary>Makes the state cold, and gets the key of each record that is requested from the disk.</summary>
+    public Action<byte[]>? OnRequest { get; set; }
+
+    public bool IsCold => OnRequest is not null;
+
     /// <summary>True to report that user records are on disk.</summary>
     public bool IsOnDisk { get; set; }
 
@@ -81,6 +86,8 @@ public class InterposedState(IGroupState state) : IGroupState
         after?.Invoke();
         return found;
     }
+
+    public void RequestFromDisk(Space space, ReadOnlySpan<byte> key) => OnRequest?.Invoke(key.ToArray());
 
     public bool IsInMemory(Space space, ReadOnlySpan<byte> key) => !IsOnDisk && state.IsInMemory(space, key);
 

@@ -43,6 +43,9 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     /// <summary>Number of entries whose records are prefetched ahead of the entry that is applied.</summary>
     private const int PrefetchCount = 8;
 
+    /// <summary>Number of records that are requested from the disk together. Up to twice as many are under way.</summary>
+    private const int RequestCount = 128;
+
     /// <summary>Number of committed entries from which applying them takes longer than a turn without them.</summary>
     private const ulong BacklogEntries = 64;
 
@@ -58,6 +61,9 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
     private ulong _lastCheckpoint = replica.Machine.Applied.Index;
     private ulong _skippedIndex;
     private bool _hasPostponed;
+
+    // The first entry whose records were requested last, and the entry behind the last such one.
+    private ulong _requestedFrom, _requestedEnd;
 
     // Progress through the committed entries of the present effects.
     private int _next;
@@ -227,11 +233,24 @@ internal sealed class EntryApplier(Replica replica, ReplicaContext context)
                 break;
             }
 
+            if (Machine.State.IsCold && entry.Index >= _requestedFrom)
+                RequestRecords(effects, entry.Index);
             return true;
         }
 
         entry = default;
         return false;
+    }
+
+    private void RequestRecords(RaftEffects effects, ulong index)
+    {
+        _requestedFrom = _requestedEnd = Math.Max(_requestedEnd, index);
+        for (var (next, records) = (_next + (int)(_requestedEnd - index), 0); next < effects.Committed.Count && records < RequestCount; next++)
+        {
+            var entry = effects.Committed[next];
+            records += Math.Max(1, entry.Kind == EntryKind.Command ? ColdRecords.Request(Machine.State, entry.Payload.Span) : 0);
+            _requestedEnd++;
+        }
     }
 
     private bool IsLate()

@@ -53,6 +53,9 @@ public readonly ref struct PutCommand : IRecordCommand<PutCommand>
 
     public bool ReturnOld { get; private init; }
 
+    /// <summary>False for a plain put, which is the most frequent write.</summary>
+    internal bool ReadsRecord => ReturnOld || Condition != PutCondition.None || Expiry.Mode == ExpiryMode.Keep;
+
     public static void Encode(
         PooledBuffer into,
         ReadOnlySpan<byte> key,
@@ -108,10 +111,9 @@ public readonly ref struct PutCommand : IRecordCommand<PutCommand>
         var before = default(RecordHeader);
         var existed = false;
         context.Scratch.Clear();
-        // A plain put, which is the most frequent write, reads no record.
         if (ReturnOld)
             existed = context.Keys.TryRead(Key, ValueKind.Bytes, context.Scratch, out before);
-        else if (Condition != PutCondition.None || Expiry.Mode == ExpiryMode.Keep)
+        else if (ReadsRecord)
             existed = context.Keys.TryGetHeader(Key, out before);
 
         var holds = Condition switch

@@ -1,0 +1,86 @@
+using RaftKv.Engine.Buffers;
+using RaftKv.Engine.State.Commands.Keys;
+using RaftKv.Engine.State.Commands.Strings;
+using RaftKv.Engine.State.Encoding;
+using RaftKv.Engine.State.Machine;
+using RaftKv.Engine.Store;
+using RaftKv.Tests.Unit.Groups;
+using Xunit;
+using static RaftKv.Tests.Unit.Store.StoreFixture;
+
+namespace RaftKv.Tests.Unit.Store;
+
+/// <summary>While the page cache lacks records, those of the next entries are requested from the disk together.</summary>
+public sealed class ColdRecordsTests
+{
+    [Fact]
+    public void Only_commands_that_read_their_records_request_them()
+    {
+        using var fixture = Filled();
+        var reads = 0;
+        fixture.Disk.IsCached = () => reads++ < 0;
+        Assert.Equal(1, CountReads(into => IncrementCommand.Encode(into, Key(1), 1)));
+        Assert.Equal(1, CountReads(into => PutCommand.Encode(into, Key(1), [1], PutCondition.IfRevision, 5)));
+        Assert.Equal(0, CountReads(into => PutCommand.Encode(into, Key(1), [1])));
+        Assert.Equal(1, CountReads(into => DeleteCommand.Encode(into, Key(1))));
+        Assert.Equal(0, CountReads(into => IncrementCommand.Encode(into, "absent"u8, 1)));
+        Assert.Equal(0, CountReads(into => IncrementCommand.Encode(into, Key(999), 1)));
+
+        int CountReads(Action<PooledBuffer> encode)
+        {
+            using var command = new PooledBuffer();
+            encode(command);
+            reads = 0;
+            ColdRecords.Request(fixture.Group, command.Span);
+            return reads;
+        }
+    }
+
+    [Fact]
+    public void A_store_is_cold_from_a_miss_until_many_requests_have_found_their_records()
+    {
+        using var fixture = Filled();
+        Assert.True(fixture.Group.MustReadDisk(Keyspace.User, Key(1), out var record));
+        Assert.False(fixture.Group.IsCold);
+        Assert.False(fixture.Group.TryReadCached(record.Address, null, out _));
+        foreach (var isCached in (bool[])[false, true])
+        {
+            Assert.True(fixture.Group.IsCold);
+            fixture.Disk.IsCached = () => isCached;
+            for (var key = 0; key < 300; key++)
+                fixture.Group.RequestFromDisk(Keyspace.User, Key(key));
+        }
+
+        Assert.False(fixture.Group.IsCold);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Each_record_is_requested_once_and_well_before_its_entry(bool isCold)
+    {
+        using var node = new ShardFixture();
+        node.Run(700);
+        var state = (Harness.Store.InterposedState)node.Replica.Machine.State;
+        List<(int Key, long Applied)> requests = [];
+        state.OnRequest = !isCold ? null : key => requests.Add((int.Parse(key.AsSpan(4), provider: null), state.Count(Keyspace.User)));
+        node.DiskHangs = true;
+        foreach (var key in Enumerable.Range(0, 600))
+            node.Ask(into => IncrementCommand.Encode(into, Key(key), 1));
+        node.Run(5);
+        node.DiskAnswers();
+        node.Run(100);
+        Assert.Equal(600, state.Count(Keyspace.User));
+        Assert.Equal(Enumerable.Range(0, isCold ? 600 : 0), requests.Select(request => request.Key));
+        Assert.All(requests, request => Assert.InRange(request.Key - request.Applied, 0, 256));
+        Assert.Equal(isCold, requests.Count(request => request.Key - request.Applied >= 16) > 400);
+    }
+
+    private static StoreFixture Filled()
+    {
+        var fixture = new StoreFixture();
+        for (var key = 0; key < 1_000; key++)
+            fixture.Put(key, new byte[100]);
+        return fixture;
+    }
+}
