@@ -31,6 +31,11 @@ public interface IFile : IDisposable
     /// <summary>Fills the buffer from the page cache. False if that would wait for the disk, or if the system cannot tell.</summary>
     bool TryReadCached(long offset, Span<byte> buffer) => false;
 
+    /// <summary>Asks the system to read a range into its page cache, and does not wait for that.</summary>
+    void Request(long offset, int length)
+    {
+    }
+
     /// <summary>Writes the whole buffer and extends the file if necessary.</summary>
     /// <exception cref="DiskFullException">The disk is full. The content of the range is undefined.</exception>
     void Write(long offset, ReadOnlySpan<byte> data);

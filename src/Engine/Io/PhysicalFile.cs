@@ -46,6 +46,8 @@ internal sealed class PhysicalFile(string path, SafeFileHandle handle) : IFile
 
     public bool TryReadCached(long offset, Span<byte> buffer) => PageCache.TryRead(handle, offset, buffer);
 
+    public void Request(long offset, int length) => PageCache.Request(handle, offset, length);
+
     public unsafe int ReadFromDisk(long offset, Span<byte> buffer)
     {
         if (!OperatingSystem.IsLinux() || buffer.Length == 0)

@@ -30,6 +30,8 @@ internal sealed class SimulatedFile(SimulatedFileSystem files, SimulatedInode in
             return inode.IsReadable(offset, offset + buffer.Length) && Read(offset, buffer) == buffer.Length;
     }
 
+    public void Request(long offset, int length) => files.OnRequest?.Invoke(offset, length);
+
     public void Write(long offset, ReadOnlySpan<byte> data)
     {
         CheckOpen();

@@ -67,6 +67,9 @@ public sealed class SimulatedFileSystem : IFileSystem
     /// <summary>Decides about each <see cref="IFile.TryReadCached"/>; null if all fail.</summary>
     public Func<bool>? IsCached { get; set; }
 
+    /// <summary>Gets the offset and the length of each <see cref="IFile.Request"/>.</summary>
+    public Action<long, int>? OnRequest { get; set; }
+
     /// <summary>Disk space in use.</summary>
     public long Used
     {

@@ -18,7 +18,7 @@ public sealed class ColdRecordsTests
     {
         using var fixture = Filled();
         var reads = 0;
-        fixture.Disk.IsCached = () => reads++ < 0;
+        fixture.Disk.OnRequest = (_, _) => reads++;
         Assert.Equal(1, CountReads(into => IncrementCommand.Encode(into, Key(1), 1)));
         Assert.Equal(1, CountReads(into => PutCommand.Encode(into, Key(1), [1], PutCondition.IfRevision, 5)));
         Assert.Equal(0, CountReads(into => PutCommand.Encode(into, Key(1), [1])));
@@ -37,21 +37,23 @@ public sealed class ColdRecordsTests
     }
 
     [Fact]
-    public void A_store_is_cold_from_a_miss_until_many_requests_have_found_their_records()
+    public void A_store_is_cold_from_a_miss_until_it_has_requested_the_blocks_of_many_records()
     {
         using var fixture = Filled();
         Assert.True(fixture.Group.MustReadDisk(Keyspace.User, Key(1), out var record));
         Assert.False(fixture.Group.IsCold);
         Assert.False(fixture.Group.TryReadCached(record.Address, null, out _));
-        foreach (var isCached in (bool[])[false, true])
+        List<(long Offset, int Length)> ranges = [];
+        fixture.Disk.OnRequest = (offset, length) => ranges.Add((offset, length));
+        for (var key = 0; key < 1_024; key++)
         {
             Assert.True(fixture.Group.IsCold);
-            fixture.Disk.IsCached = () => isCached;
-            for (var key = 0; key < 300; key++)
-                fixture.Group.RequestFromDisk(Keyspace.User, Key(key));
+            fixture.Group.RequestFromDisk(Keyspace.User, Key(key % 40));
         }
 
         Assert.False(fixture.Group.IsCold);
+        // One record lies in two blocks, each with its checksum.
+        Assert.Equal([(0, 4_100), (0, 8_200), (4_100, 4_100)], ranges.Distinct());
     }
 
     [Theory]

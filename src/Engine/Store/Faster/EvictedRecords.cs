@@ -46,16 +46,6 @@ internal sealed class EvictedRecords(HybridLogDevice device)
         return true;
     }
 
-    /// <summary>Makes the system fetch the first blocks of a record, without a wait. True if its page cache has them already.</summary>
-    [SkipLocalsInit]
-    public bool Request(long address, long bytes)
-    {
-        var offset = (int)(address % BlockSize);
-        Span<byte> blocks = stackalloc byte[MaxShortBytes];
-        using var read = _reads.Enter();
-        return read.IsAdmitted && device.TryReadCached(address - offset, blocks[..(int)Math.Min(blocks.Length, offset + bytes)]);
-    }
-
     /// <summary>Waits for the current reads.</summary>
     public void Close() => _reads.Close();
 

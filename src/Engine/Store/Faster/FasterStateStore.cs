@@ -42,7 +42,10 @@ public sealed class FasterStateStore : IStateStore
     private const double MutableShare = 0.5;
 
     /// <summary>Number of records that are requested ahead after one that the page cache lacked.</summary>
-    private const int ColdRequests = 256;
+    private const int ColdRequests = 1024;
+
+    /// <summary>The system reads the rest of a longer record ahead by itself.</summary>
+    private const int MaxRequestedBytes = 16 << 10;
 
     /// <summary>First address of FASTER's log.</summary>
     private const long FirstAddress = 64;
@@ -81,7 +84,7 @@ public sealed class FasterStateStore : IStateStore
     private long _measuredTail;
     private bool _hasSkippedValues;
 
-    // Further requests that may find their records cached. Threads that read the disk set it too; a lost update does no harm.
+    // Further records to request. Threads that read the disk set it too; a lost update does no harm.
     private int _coldRequests;
     private bool _disposed;
 
@@ -653,9 +656,10 @@ public sealed class FasterStateStore : IStateStore
     /// <inheritdoc cref="IGroupState.RequestFromDisk"/>
     internal void RequestFromDisk(StoreSpace space, ReadOnlySpan<byte> key)
     {
-        var isMissed = space.Keys.TryGet(key, out var entry) && entry.Address < _kv.Log.HeadAddress
-            && !_evicted.Request(entry.Address, StoreSpace.RecordSize(key.Length, entry.ValueLength));
-        _coldRequests = isMissed ? ColdRequests : Math.Max(0, _coldRequests - 1);
+        _coldRequests = Math.Max(0, _coldRequests - 1);
+        // The segment of a live record stays open.
+        if (space.Keys.TryGet(key, out var entry) && entry.Address < _kv.Log.HeadAddress)
+            _device.Request(entry.Address, (int)Math.Min(MaxRequestedBytes, StoreSpace.RecordSize(key.Length, entry.ValueLength)));
     }
 
     /// <summary>Reads the record at an address from a key index. Any thread.</summary>

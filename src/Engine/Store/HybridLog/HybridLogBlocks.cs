@@ -182,6 +182,13 @@ internal sealed unsafe class HybridLogBlocks
         }
     }
 
+    /// <summary>Lets the disk read the blocks of a range within one segment, without waiting for it.</summary>
+    public void Request(long address, int length)
+    {
+        var blocks = (int)(((address + length - 1) / BlockSize) - (address / BlockSize) + 1);
+        _segments.Find((int)(address / _segmentBytes))?.File.Request(OffsetOf(address % _segmentBytes, _segments.IsEncrypted), blocks * _storedBlock);
+    }
+
     /// <summary>
     /// Writes whole blocks. Copies each block before computing its checksum, because the shard's thread
     /// goes on writing in the last one.

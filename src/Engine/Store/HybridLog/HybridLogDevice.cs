@@ -212,6 +212,9 @@ internal sealed class HybridLogDevice : StorageDeviceBase
     /// <remarks>FASTER evicts the records of a failed write. The file can then have an older, intact version of their block.</remarks>
     public bool TryReadCached(long address, Span<byte> into) => _blocks.TryReadCached(address, into) && Failure is null;
 
+    /// <inheritdoc cref="HybridLogBlocks.Request"/>
+    public void Request(long address, int length) => _blocks.Request(address, length);
+
     /// <summary>Cuts the log behind the block that contains its tail. Call it before FASTER uses the device.</summary>
     public void CutAt(long tail)
     {
