@@ -108,7 +108,7 @@ public static class PooledArrays
     /// Makes room for a large array that does not fit otherwise. Kept arrays, the gaps between large arrays, and the free memory that the
     /// runtime keeps for small objects all count against the limit of the heap. Stops all threads.
     /// </summary>
-    internal static void CompactHeap()
+    public static void CompactHeap()
     {
         lock (Gate)
         {

@@ -24,16 +24,19 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
     /// <summary>Minimum milliseconds between two calls of <see cref="TrimNativeHeap"/>.</summary>
     private const long TrimInterval = 250;
 
-    /// <summary>Minimum milliseconds between two measurements of the sockets' buffers.</summary>
-    private const long SocketInterval = 50;
+    /// <summary>Minimum milliseconds between two measurements of the container.</summary>
+    private const long ContainerInterval = 50;
+
+    private const long NoContainer = long.MaxValue / 2;
 
     private static readonly Lazy<ProcessMemory> Shared = new(static () => new(MemoryDefaults.Available, ManagedHeap.Measure));
 
     private FreeHeap? _heap;
     private ContainerMemory? _container;
     private long _nextTrim;
-    private long _nextSocketMeasurement;
+    private long _nextMeasurement;
     private long _socketBytes;
+    private long _containerRoom = NoContainer;
     private int _nodes;
     private int _sharingNodes;
 
@@ -92,12 +95,13 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
         var bytes = isShared && takesAll ? available : BudgetOf(options, shards);
         var isEmbedded = !options.OwnsProcess && IsMeasured;
         var fitted = isEmbedded && ClientSockets.OfProcess is { } container ? HeapLimit.FitInto(container.ContainerBytes) : null;
-        return new MemoryBudget(Limit, shards)
+        MemoryBudget budget = null!;
+        return budget = new MemoryBudget(Limit, shards)
         {
             Ceiling = MemoryDefaults.Budget(available, ownsProcess: true),
             BurstCeiling = available - WorkingBytes,
             HeapLimit = fitted ?? available,
-            RoomForPages = MakeRoomForPages,
+            RoomForPages = () => MakeRoomForPages(budget.BytesOf(MemoryPart.Pages)),
             SpareOnMachine = IsMeasured && options.FixedStoreMemoryBytes is null ? MeasureSpare : null,
             Heap = isEmbedded ? LazyInitializer.EnsureInitialized(ref _heap, CreateHeap) : null,
         };
@@ -123,18 +127,19 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
         }
     }
 
-    /// <summary>Returns the bytes that the kernel takes from the container for the buffers of sockets.</summary>
-    private long MeasureSockets()
+    /// <summary>Returns the bytes that the kernel takes from the container for the buffers of sockets, and those that are free.</summary>
+    private (long Sockets, long Room) MeasureContainer()
     {
         try
         {
-            if (IsMeasured && Milliseconds() is var now && now >= Volatile.Read(ref _nextSocketMeasurement))
+            if (IsMeasured && Milliseconds() is var now && now >= Volatile.Read(ref _nextMeasurement))
             {
-                Volatile.Write(ref _nextSocketMeasurement, now + SocketInterval);
+                Volatile.Write(ref _nextMeasurement, now + ContainerInterval);
                 var container = LazyInitializer.EnsureInitialized(ref _container, FindContainer);
                 // A group that is larger than this process may also have the sockets of others.
                 var ofOthers = Math.Max(0, (container.LimitWithSockets ?? 0) - (available / 3 * 4));
                 Volatile.Write(ref _socketBytes, Math.Max(0, container.MeasureSockets() - ofOthers));
+                Volatile.Write(ref _containerRoom, container.MeasureRoom() ?? NoContainer);
             }
         }
         catch (OutOfMemoryException)
@@ -142,16 +147,18 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
             // The last measurement stays.
         }
 
-        return Volatile.Read(ref _socketBytes);
+        return (Volatile.Read(ref _socketBytes), Volatile.Read(ref _containerRoom));
     }
 
     /// <summary>Returns the room for pages. If the heap leaves none, they need the memory that the runtime's compiler has freed.</summary>
-    private long MakeRoomForPages()
+    private long MakeRoomForPages(long pages)
     {
-        var sockets = MeasureSockets();
+        var (sockets, free) = MeasureContainer();
         // The pages go before a client loses its connection.
         var forSockets = sockets > ClientSockets.FewBytes ? sockets + ClientSockets.ReserveBytes : sockets;
-        var room = (available / 3 * 4) - OutsideHeapBytes - CommittedHeap() - forSockets;
+        var estimated = (available / 3 * 4) - OutsideHeapBytes - CommittedHeap() - forSockets;
+        // Threads and compiled code can exceed the estimate. The kernel would then evict the program's code, and read it again all the time.
+        var room = Math.Min(estimated, pages + free - ClientSockets.ReserveBytes);
         if (room <= 0 && Milliseconds() is var now && now >= Volatile.Read(ref _nextTrim))
         {
             Volatile.Write(ref _nextTrim, now + TrimInterval);

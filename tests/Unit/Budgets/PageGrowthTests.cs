@@ -83,6 +83,22 @@ public sealed class PageGrowthTests : IDisposable
         }
     }
 
+    /// <summary>By the estimate, the pages may keep their 20 MiB.</summary>
+    [Theory]
+    [InlineData(190, 21)]
+    [InlineData(205, 11)]
+    [InlineData(214, 2)]
+    public void Pages_yield_to_threads_and_compiled_code_that_fill_the_container(int anonymous, int room)
+    {
+        Write("proc/self/cgroup", "0::/");
+        Write("sys/fs/cgroup/memory.max", $"{256 << 20}");
+        Write("sys/fs/cgroup/memory.stat", $"anon {anonymous << 20}\nshmem {36 << 20}\nsock 0");
+        var process = new ProcessMemory(192 << 20, static _ => 0) { CommittedHeap = static () => 139 << 20, FindContainer = () => new(_root) };
+        var budget = process.CreateBudget(new(), shards: 1);
+        budget.Add(MemoryPart.Pages, 20 << 20);
+        Assert.Equal(OperatingSystem.IsLinux() ? room : 21, budget.RoomForPages() >> 20);
+    }
+
     [Fact]
     public void Pages_keep_their_size_if_the_heap_has_no_room_for_a_measurement()
     {

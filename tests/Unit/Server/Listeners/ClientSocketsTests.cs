@@ -194,6 +194,31 @@ public sealed class ClientSocketsTests : IDisposable
         Assert.True(keeper.ShouldCollect(200));
     }
 
+    [SkippableFact]
+    public void The_heap_is_compacted_every_ten_seconds_while_the_container_is_almost_full_and_the_heap_grows()
+    {
+        Skip.IfNot(OperatingSystem.IsLinux(), "only Linux has such containers");
+        var keeper = new ContainerKeeper(_sockets, isEmbedded: true, new LineLogger());
+        Assert.False(Compacts(free: 12, heap: 140, checks: 0));
+        Assert.False(Compacts(free: 11, heap: 140, checks: 9));
+        Assert.True(Compacts(free: 11, heap: 140, checks: 1));
+        Assert.False(Compacts(free: 11, heap: 140, checks: 99));
+        Assert.False(Compacts(free: 11, heap: 111, checks: 1));
+        Assert.True(Compacts(free: 11, heap: 112, checks: 0));
+        Assert.False(Compacts(free: 24, heap: 60, checks: 100));
+        Assert.True(Compacts(free: 11, heap: 105, checks: 10));
+
+        bool Compacts(int free, long heap, int checks)
+        {
+            SetFree(free);
+            for (var i = 0; i < checks; i++)
+                keeper.Check();
+            var isCompacted = false;
+            keeper.CompactIfScarce(() => (isCompacted ? 100 : heap) * MiB, () => isCompacted = true);
+            return isCompacted;
+        }
+    }
+
     private (Socket Node, Socket Client) Connect(string name, long bytes, long idle)
     {
         Skip.IfNot(OperatingSystem.IsLinux(), "only Linux has such containers");
