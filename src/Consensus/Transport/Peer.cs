@@ -85,8 +85,8 @@ internal sealed partial class Peer : IAsyncDisposable
         lock (_gate)
         {
             // Two processes with the peer's identity may connect at the same time. The second one tries again and is
-            // then compared with the first.
-            if (_stopped || (_latest != before && _latest?.ClosedBecause is null))
+            // then compared with the first. A provisional connection has no start to compare, and its successor can follow at once.
+            if (_stopped || (_latest != before && _latest?.ClosedBecause is null && _latestExtensions.Start != default))
             {
                 connection.Dispose();
                 return Task.CompletedTask;
