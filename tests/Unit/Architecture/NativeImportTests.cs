@@ -16,8 +16,9 @@ public partial class NativeImportTests
     private static readonly string[] InEachLibrary =
     [
         "clock_gettime", "close", "epoll_create1", "epoll_ctl", "epoll_wait", "eventfd", "execv", "fallocate", "fchown", "fcntl", "fdatasync",
-        "flock", "fsync", "geteuid", "getrlimit", "ioctl", "kill", "madvise", "mincore", "mmap", "munmap", "nanosleep", "open", "poll", "prctl",
-        "prlimit", "realpath", "recv", "recvmsg", "send", "sendmsg", "sigprocmask", "socketpair", "syscall", "usleep", "write",
+        "flock", "fsync", "geteuid", "getrlimit", "ioctl", "kill", "madvise", "mincore", "mmap", "munmap", "nanosleep", "open", "poll",
+        "posix_fadvise", "prctl", "prlimit", "realpath", "recv", "recvmsg", "send", "sendmsg", "sigprocmask", "socketpair", "syscall", "usleep",
+        "write",
     ];
 
     /// <summary>Functions that older libraries lack: the caller catches <see cref="EntryPointNotFoundException"/>.</summary>

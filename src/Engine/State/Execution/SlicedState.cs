@@ -381,6 +381,10 @@ internal sealed class SlicedState(IGroupState state, Func<bool> canUndo) : IGrou
 
     public void PrefetchQueued() => state.PrefetchQueued();
 
+    public bool IsCold => state.IsCold;
+
+    public void RequestFromDisk(Space space, ReadOnlySpan<byte> key) => state.RequestFromDisk(space, key);
+
     public void CompleteEntry(AppliedPosition position) => state.CompleteEntry(position);
 
     public IOpenCommand? OpenCommand() => state.OpenCommand();
