@@ -208,8 +208,11 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     public void Trim()
     {
         var prefix = PrefixOf(0, Count);
-        if (Count > 0 && Pad(prefix) + BytesOf(0, Count, prefix) is var need && need < _slab.Length / 16 * 15)
-            Rebuild(prefix, need);
+        var need = Pad(prefix) + BytesOf(0, Count, prefix);
+        // Arrays of round sizes are used again.
+        var size = need > 4 * FirstSlab && need < Count * LongKeyBytes ? (need + FirstSlab - 1) & -FirstSlab : need;
+        if (Count > 0 && size < _slab.Length / 16 * 15)
+            Rebuild(prefix, size);
     }
 
     /// <inheritdoc cref="LeafDivision.FindFirstPart"/>
@@ -223,7 +226,7 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         var sum = 0;
         for (var i = 1; i < slots.Length; i++)
             sum += shared[i] = (byte)SharedBytes(slots[i - 1], slots[i]);
-        return sum > LeafDivision.LeafBytes ? LeafDivision.FindFirstPart(shared[1..]) : null;
+        return sum > LeafDivision.LeafBytes ? LeafDivision.FindFirstPart(shared[1..], fewBytes: UsedBytes / 16) : null;
     }
 
     /// <summary>Removes the key in a slot. Its cell is reclaimed later.</summary>
@@ -258,13 +261,15 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         var keep = division ?? (Count == 1 || isAppended ? position : Math.Clamp(isInOrder ? position : FindMiddle(), 1, Count - 1));
         byte[]? buffer = null;
         separator = keep == 0 || keep == Count ? SeparatorFrom(key, isBelow: keep == 0) : SeparatorAfter(keep - 1, KeyAt(keep, ref buffer));
+        if (keep == 0)
+            return MoveAll();
         var right = Copy(Generation, keep, Count, PrefixOf(keep, Count));
         Remove(keep, Count);
         if (division is not null)
             right.Trim();
         if (division is not null || isAppended)
             Trim();
-        else if (Count > 0)
+        else
             FitAfterSplit(keepsRoom: isInOrder && UsedBytes < Count * LongKeyBytes);
         return right;
     }
@@ -316,11 +321,11 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
         return (IndexInner.HeadOf(rest) & ~0xFFFFUL) | ((ulong)Math.Min(rest.Length, WithTail) << OffsetBits);
     }
 
-    /// <summary>Returns the size of an array for keys that need so many bytes, with room for up to a quarter more.</summary>
+    /// <summary>Returns the size of an array for keys that need so many bytes, with room for more.</summary>
     private static int SizeFor(int need, int count)
     {
         var roomy = need + (need / 16);
-        var step = Math.Max(FirstSlab, (int)BitOperations.RoundUpToPowerOf2((uint)roomy) / 8);
+        var step = roomy <= MaxSlab / 4 ? FirstSlab : 4 * FirstSlab;
         return need >= count * LongKeyBytes ? need : Math.Min(MaxSlab, (roomy + step - 1) & -step);
     }
 
@@ -335,6 +340,13 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     {
         if (_slab.Length > MaxSlab / 4 && UsedBytes < _slab.Length * 2 / 3)
             Rebuild(_prefix, SnugSize(UsedBytes, Count));
+    }
+
+    private IndexLeaf MoveAll()
+    {
+        var all = (IndexLeaf)MemberwiseClone();
+        (_slab, _prefix, Count, Surplus, _firstCell, _cellBytes) = ([], 0, 0, 0, 0, 0);
+        return all;
     }
 
     private void FitAfterSplit(bool keepsRoom)

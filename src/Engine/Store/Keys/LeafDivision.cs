@@ -9,9 +9,10 @@ internal static class LeafDivision
     /// <summary>Memory of another leaf: its object, its separator, and its share of an inner node.</summary>
     public const int LeafBytes = 224;
 
-    /// <summary>Returns the number of keys in the first part; null if no division saves memory.</summary>
+    /// <summary>Returns the number of keys in the first part; null if no division saves more than some bytes.</summary>
     /// <param name="shared">For each key but the last: the bytes that a prefix would save if the next key shared it.</param>
-    public static int? FindFirstPart(ReadOnlySpan<byte> shared)
+    /// <param name="fewBytes">Savings that are not worth the new arrays.</param>
+    public static int? FindFirstPart(ReadOnlySpan<byte> shared, int fewBytes)
     {
         var count = shared.Length + 1;
         // For each key: the most that it and the keys behind it can save, if a part begins with it.
@@ -38,6 +39,6 @@ internal static class LeafDivision
         }
 
         // Each part must pay for its leaf, also the first. Otherwise the last part's savings would count again when further keys join it.
-        return best.End < count && savings[0] > 0 ? best.End : null;
+        return best.End < count && savings[0] > fewBytes ? best.End : null;
     }
 }
