@@ -16,6 +16,7 @@ using RaftKv.Bench.Peers;
 using RaftKv.Bench.Peers.Embedded;
 using RaftKv.Bench.Pipelines;
 using RaftKv.Bench.Placement;
+using RaftKv.Bench.Postgres;
 using RaftKv.Bench.Queues;
 using RaftKv.Bench.Restore;
 using RaftKv.Bench.Scale;
@@ -37,6 +38,7 @@ var root = new RootCommand("RaftKv's measurements")
         RestartCommand.Create(), StartCommand.Create(), PipelineCommand.Create(), CustomersCommand.Create(),
         BusyKeyCommand.Create(), ScriptsCommand.Create(), SubscriptionCommand.Create(), CostCommand.Create(),
         ClientCommand.Create(), ClientFootprint.Create(), DelayCommand.Create(), EnginesCommand.Create(), RecordsCommand.Create(),
+        PostgresCommand.Create(),
 };
 // After Ctrl+C there must be time to stop servers and delete their data.
 return await root.Parse(args).InvokeAsync(new InvocationConfiguration { ProcessTerminationTimeout = TimeSpan.FromSeconds(30) });

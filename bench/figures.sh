@@ -12,7 +12,8 @@ publish() { dotnet publish "$1" -c Release --artifacts-path "$out/build" -o "$ou
 part_build() {
     dotnet build src/Server -c Release -clp:ErrorsOnly && dotnet build bench -c Release -clp:ErrorsOnly &&
         publish src/Server server && publish bench/Service service && publish src/Server native -p:PublishAot=true &&
-        publish bench/Engines/Worker engine && rm -rf "$out/package" && dotnet pack src/Package -c Release -o "$out/package" -clp:ErrorsOnly
+        publish bench/Engines/Worker engine && publish bench/Postgres/Instance instance &&
+        rm -rf "$out/package" && dotnet pack src/Package -c Release -o "$out/package" -clp:ErrorsOnly
 }
 
 # PREVIOUS may name the package of another release, or a directory with its assemblies, which is then measured too.
@@ -22,6 +23,7 @@ part_engines() {
 }
 
 part_records() { bench records "$out/engine/engine"; }
+part_postgres() { bench postgres "$out/instance/instance"; }
 part_busy() { bench busy-key; }
 part_subscription() { bench subscription --nodes 3; bench subscription --nodes 3 --guard; }
 part_peers() { bench peers --server "$server" --rounds 3 --seconds 1.5; }
@@ -67,8 +69,8 @@ part_curves() {
         "${curve[@]}" size --values 4096 65536
 }
 
-[ $# -gt 0 ] || set -- build engines records subscription busy peers collections queue shards failover elements memory restart neighbour client customers pipeline \
-    scripts transactions watch start backup protection curves delay
+[ $# -gt 0 ] || set -- build engines records postgres subscription busy peers collections queue shards failover elements memory restart neighbour \
+    client customers pipeline scripts transactions watch start backup protection curves delay
 for part; do declare -F "part_$part" >/dev/null || { echo "there is no part $part" >&2; exit 2; }; done
 mkdir -p "$out"
 status=0
