@@ -1,3 +1,4 @@
+using System.Globalization;
 using RaftKv.Engine.Io;
 using RaftKv.Engine.Store;
 using RaftKv.Engine.Store.Faster;
@@ -32,6 +33,34 @@ public sealed class StoreOpeningTests
             for (var key = 0; key < 2_000; key++)
                 Assert.Equal(key % 10 == round ? StoreFixture.Value(key + round, key % 50) : null, fixture.Get(key));
         }
+    }
+
+    /// <summary>The later signs are those of Swedish, Hebrew and Persian.</summary>
+    [Theory]
+    [InlineData("\u2013", "\u2013")]
+    [InlineData("\u2212", "-")]
+    [InlineData("-", "\u200E-")]
+    [InlineData("\u200E\u2212", "-")]
+    public void A_checkpoint_opens_under_any_minus_sign(string atCheckpoint, string atStart)
+    {
+        var before = CultureInfo.CurrentCulture;
+        try
+        {
+            CultureInfo.CurrentCulture = With(atCheckpoint);
+            using var fixture = new StoreFixture();
+            fixture.Put(1, [1]);
+            fixture.Checkpoint();
+            CultureInfo.CurrentCulture = With(atStart);
+            fixture.Restart();
+            Assert.Equal([1], fixture.Get(1));
+            Assert.Equal(atStart, NumberFormatInfo.CurrentInfo.NegativeSign);
+        }
+        finally
+        {
+            CultureInfo.CurrentCulture = before;
+        }
+
+        static CultureInfo With(string minus) => new("") { NumberFormat = { NegativeSign = minus } };
     }
 
     [Fact]

@@ -1,4 +1,6 @@
+using System.Globalization;
 using System.Runtime.CompilerServices;
+using System.Text;
 using FASTER.core;
 using RaftKv.Engine.Store.HybridLog;
 
@@ -33,8 +35,19 @@ internal static class CheckpointLoader
         var pointer = pointers[page];
         arrays[page] = GC.AllocateArray<byte>(1, pinned: true);
         pointers[page] = (long)Unsafe.AsPointer(ref arrays[page][0]) - (manifest.Tail % manifest.PageBytes);
-        metadata.SetMetadata(manifest.Token, manifest.Metadata);
-        kv.Recover(default, manifest.Token);
+        // FASTER writes and parses numbers in the culture of the thread.
+        var culture = CultureInfo.CurrentCulture;
+        CultureInfo.CurrentCulture = CultureInfo.InvariantCulture;
+        try
+        {
+            metadata.SetMetadata(manifest.Token, WithLowestHead(manifest));
+            kv.Recover(default, manifest.Token);
+        }
+        finally
+        {
+            CultureInfo.CurrentCulture = culture;
+        }
+
         metadata.TakeMetadata();
         pointers[page] = pointer;
     }
@@ -94,11 +107,24 @@ internal static class CheckpointLoader
             if (hasKeyFiles && sharedBytes >= 4 * window.WriteLimit)
                 oldest &= -manifest.PageBytes;
             var head = reader.FindHead(isWorthIt ? oldest : StoreRecovery.BlockStart(manifest.Tail));
-            var allocator = FasterInternals.Get(kv, "hlog")!;
-            FasterInternals.Set(allocator, "HeadAddress", head);
-            FasterInternals.Set(allocator, "SafeHeadAddress", head);
-            FasterInternals.Set(allocator, "ClosedUntilAddress", head);
+            using (EpochSlot.Hold())
+                kv.Log.ShiftHeadAddress(head, wait: true);
+            Invariant.That(kv.Log.HeadAddress == head, $"FASTER's head is {kv.Log.HeadAddress}, and the pages begin at {head}");
             reader.LoadPages(head, memory, window);
         }
+    }
+
+    /// <summary>FASTER's head can only rise, and a start may load more pages than the store had at its checkpoint.</summary>
+    private static byte[] WithLowestHead(StoreManifest manifest)
+    {
+        // Only a negative number can have other characters: the minus sign of a culture, or marks of direction beside it.
+        var lines = Encoding.UTF8.GetString(manifest.Metadata).Split('\n')
+            .Select(static line => Ascii.IsValid(line) ? line : '-' + string.Concat(line.Where(char.IsAsciiDigit)));
+        using var text = new StreamReader(new MemoryStream(Encoding.ASCII.GetBytes(string.Join('\n', lines))));
+        var info = default(HybridLogRecoveryInfo);
+        info.Initialize(text);
+        // FASTER reads the sessions into one member, and writes them from another.
+        (info.headAddress, info.checkpointTokens) = (manifest.Begin, info.continueTokens);
+        return info.ToByteArray();
     }
 }
