@@ -55,6 +55,7 @@ public partial class PurityTests
         ["src/Engine/Store/Faster/FasterFrozenState.cs"] = ["Lock"],
         ["src/Engine/Store/Faster/PublishedPosition.cs"] = ["Interlocked", "Thread"],
         ["src/Engine/Store/RunningReads.cs"] = ["Interlocked"],
+        ["src/Engine/Store/Faster/ColdRequests.cs"] = ["Interlocked"],
         ["src/Engine/Store/Faster/FasterOpenCommand.cs"] = ["Interlocked"],
         ["src/Engine/Store/Faster/SnapshotTickets.cs"] = ["Lock"],
         ["src/Hosting/Requests/ManagedHeap.cs"] = ["Thread", "TickCount64"],

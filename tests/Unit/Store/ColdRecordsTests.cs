@@ -1,9 +1,11 @@
+using System.Collections.Concurrent;
 using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State.Commands.Keys;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.State.Encoding;
 using RaftKv.Engine.State.Machine;
 using RaftKv.Engine.Store;
+using RaftKv.Engine.Store.Faster;
 using RaftKv.Tests.Unit.Groups;
 using Xunit;
 using static RaftKv.Tests.Unit.Store.StoreFixture;
@@ -54,6 +56,31 @@ public sealed class ColdRecordsTests
         Assert.False(fixture.Group.IsCold);
         // One record lies in two blocks, each with its checksum.
         Assert.Equal([(0, 4_100), (0, 8_200), (4_100, 4_100)], ranges.Distinct());
+    }
+
+    [Fact]
+    public void Requests_do_not_wait_for_a_disk_that_hangs_and_their_number_is_limited()
+    {
+        using var answers = new ManualResetEventSlim();
+        using var fixture = Filled();
+        fixture.Checkpoint();
+        fixture.Options = Small with { IsSynchronous = false };
+        fixture.Restart();
+        var (caller, offsets) = (Environment.CurrentManagedThreadId, new ConcurrentQueue<long>());
+        fixture.Disk.OnRequest = (offset, _) =>
+        {
+            Assert.NotEqual(caller, Environment.CurrentManagedThreadId);
+            answers.Wait();
+            offsets.Enqueue(offset);
+        };
+        for (var i = 0; i < 2 * ColdRequests.MaxWaiting; i++)
+            fixture.Group.RequestFromDisk(Keyspace.User, Key(1));
+        answers.Set();
+        Harness.Wait.Until(() => offsets.Count >= ColdRequests.MaxWaiting);
+        // Requests keep their order, so this one is the last.
+        fixture.Group.RequestFromDisk(Keyspace.User, Key(100));
+        Harness.Wait.Until(() => offsets.Any(offset => offset > 0));
+        Assert.InRange(offsets.Count(offset => offset == 0), ColdRequests.MaxWaiting, ColdRequests.MaxWaiting + 1);
     }
 
     [Theory]

@@ -42,7 +42,7 @@ public sealed class FasterStateStore : IStateStore
     private const double MutableShare = 0.5;
 
     /// <summary>Number of records that are requested ahead after one that the page cache lacked.</summary>
-    private const int ColdRequests = 1024;
+    private const int RequestsAfterMiss = 1024;
 
     /// <summary>The system reads the rest of a longer record ahead by itself.</summary>
     private const int MaxRequestedBytes = 16 << 10;
@@ -62,6 +62,7 @@ public sealed class FasterStateStore : IStateStore
     private readonly WrittenLog _written;
     private readonly StoreFunctions _functions = new();
     private readonly EvictedRecords _evicted;
+    private readonly ColdRequests _requests;
     private readonly RecordPrefetcher? _prefetcher;
     private readonly LogMemory _memory;
     private readonly LogWindow _window;
@@ -131,6 +132,7 @@ public sealed class FasterStateStore : IStateStore
         _beginAtStart = StoreRecovery.BlockStart(manifest.Begin);
         _nextIncarnation = manifest.NextIncarnation;
         _evicted = new EvictedRecords(_device);
+        _requests = new ColdRequests(_device, options.IsSynchronous);
         foreach (var group in manifest.Groups)
         {
             var spaces = group.Spaces.Select(space => AddSpace(
@@ -425,6 +427,7 @@ public sealed class FasterStateStore : IStateStore
         _device.StopRetrying();
         _maintenance?.Dispose();
         _keyFiles.Dispose();
+        _requests.Dispose();
         // Before everything that readers use: other threads may still be reading, and none may read afterwards.
         KeySearch.Close();
         _evicted.Close();
@@ -646,7 +649,7 @@ public sealed class FasterStateStore : IStateStore
             return false;
         var isRead = _evicted.TryRead(address, canWait, value, out header);
         if (canWait || !isRead)
-            _coldRequests = ColdRequests;
+            _coldRequests = RequestsAfterMiss;
         return isRead;
     }
 
@@ -657,9 +660,8 @@ public sealed class FasterStateStore : IStateStore
     internal void RequestFromDisk(StoreSpace space, ReadOnlySpan<byte> key)
     {
         _coldRequests = Math.Max(0, _coldRequests - 1);
-        // The segment of a live record stays open.
         if (space.Keys.TryGet(key, out var entry) && entry.Address < _kv.Log.HeadAddress)
-            _device.Request(entry.Address, (int)Math.Min(MaxRequestedBytes, StoreSpace.RecordSize(key.Length, entry.ValueLength)));
+            _requests.Add(entry.Address, (int)Math.Min(MaxRequestedBytes, StoreSpace.RecordSize(key.Length, entry.ValueLength)));
     }
 
     /// <summary>Reads the record at an address from a key index. Any thread.</summary>
