@@ -47,18 +47,31 @@ internal sealed class IndexParts(RecordStore store, IndexQuery query, TenantClie
     private async ValueTask<IndexPart> ReadApartAsync(KnownIndexes known, EntryRanges ranges, ScanOptions options, CancellationToken token)
     {
         // A lagging replica could hold a half-built index, so even a stale read asks for current keys.
-        var found = ranges.IsSingle
-            ? WindowOf(ranges, await client.GetAsync(ranges.Branches[0].Whole.From, new ReadOptions { Timeout = Left }, token).ConfigureAwait(false))
-            : await TryScanAsync(ranges, options, token).ConfigureAwait(false);
+        var (found, records) = ranges.IsSingle
+            ? await GetSingleAsync(ranges, token).ConfigureAwait(false)
+            : (await TryScanAsync(ranges, options, token).ConfigureAwait(false), null);
         if (found is { } window)
         {
             var owners = OwnersOf(window);
-            var records = await client.GetPlainAsync([.. owners, store.Keys.Definitions], new() { Timeout = Left }, token).ConfigureAwait(false);
+            records ??= await client.GetPlainAsync([.. owners, store.Keys.Definitions], new() { Timeout = Left }, token).ConfigureAwait(false);
             if (known.IsSame(records[^1]) && CanReadApart(ranges, options))
                 return new IndexPart(ranges, window, owners, records);
         }
 
         return await ReadTogetherAsync(options, [], token).ConfigureAwait(false);
+    }
+
+    /// <summary>Reads a unique entry. A follower guesses its record, so that one request can also return that record and the definitions.</summary>
+    private async ValueTask<(RangeWindow? Window, IReadOnlyList<Entry?>? Records)> GetSingleAsync(EntryRanges single, CancellationToken token)
+    {
+        var (key, options) = (single.Branches[0].Whole.From, new ReadOptions { Timeout = Left });
+        // Over several partitions, that request would be a transaction, and a wrong guess would make it depend on another group.
+        if (!store.IsInOnePartition() || !client.TryGuess(key.Span, out var guess))
+            return (WindowOf(single, await client.GetAsync(key, options, token).ConfigureAwait(false)), null);
+        var guessed = OwnersOf(WindowOf(single, guess));
+        var read = await client.GetPlainAsync([key, .. guessed, store.Keys.Definitions], options, token).ConfigureAwait(false);
+        var window = WindowOf(single, read[0]);
+        return (window, OwnersOf(window).SequenceEqual(guessed, KeyComparer.Instance) ? [.. read.Skip(1)] : null);
     }
 
     /// <summary>Returns null if a partition has answered in pieces, as it does for long entries or from a slow disk.</summary>

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Runtime.CompilerServices;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
+using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands.Strings;
 using RaftKv.Engine.Store;
@@ -81,6 +82,24 @@ internal static class KeyReads
         Entry? entry = found && hadRoom ? client.ToEntry(operation, operation.Result.Span, header.Revision, header.ExpireAt) : null;
         operation.Return();
         return new ValueTask<(bool, Entry?)>((hadRoom, entry));
+    }
+
+    /// <summary>
+    /// Returns what this node's replica has for a key, which may be outdated. False without a replica, and under the leader's lease, where a
+    /// correct read is as quick.
+    /// </summary>
+    public static bool TryGuess(this TenantClient client, ReadOnlySpan<byte> key, out Entry? entry)
+    {
+        entry = null;
+        var route = client.RouteOf(key);
+        if (client.Executor.ReadLocalStamp(route.Group) != 0 || client.Hides(key))
+            return false;
+        using var value = new PooledBuffer();
+        if (!client.Executor.TryGuessLocal(route, key, value, out var found, out var header) || header.Kind != ValueKind.Bytes)
+            return false;
+        if (found)
+            entry = client.ToEntry(route.Group, value.Span, header.Revision, header.ExpireAt);
+        return true;
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]

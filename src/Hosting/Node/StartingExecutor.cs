@@ -88,6 +88,13 @@ internal sealed class StartingExecutor : IOperationExecutor
     }
 
     /// <inheritdoc/>
+    public bool TryGuessLocal(PartitionRoute route, ReadOnlySpan<byte> key, PooledBuffer value, out bool found, out RecordHeader header)
+    {
+        (found, header) = (false, default);
+        return _node is { } node && node.TryGuessLocal(route, key, value, out found, out header);
+    }
+
+    /// <inheritdoc/>
     public bool TryScanLocal(PartitionRoute route, ReadOnlySpan<byte> command, PooledBuffer result) =>
         _node is { } node && node.TryScanLocal(route, command, result);
 
