@@ -12,9 +12,11 @@ internal enum LoadVerdict
     Undecided,
 }
 
-/// <summary>Runs one case against a new cluster: the load, a kill of all nodes, and a start.</summary>
+/// <summary>Runs one case against a new cluster: the load, a start after a kill, a start after a stop, and a restore into empty nodes.</summary>
 internal sealed class LoadRun(LoadCase load, RealCluster cluster)
 {
+    public const string BackupFolder = "backups";
+
     private static readonly TimeSpan BurstTime = TimeSpan.FromSeconds(6);
 
     private readonly List<WatchedNode> _processes = [];
@@ -27,6 +29,7 @@ internal sealed class LoadRun(LoadCase load, RealCluster cluster)
     private string? _interruption;
     private string _clientAddresses = "";
     private Sentinels? _sentinels;
+    private bool _hasBackup;
     private Task _writingSentinels = Task.CompletedTask;
 
     public LoadVerdict Verdict => Failures.Any() ? LoadVerdict.Failed : Doubt is null ? LoadVerdict.Held : LoadVerdict.Undecided;
@@ -62,7 +65,16 @@ internal sealed class LoadRun(LoadCase load, RealCluster cluster)
         _clientAddresses = string.Join(',', cluster.Nodes.Select(WatchedNode.OpenClientPort));
         await RunNodesAsync("at the first start", LoadAndRecoverAsync, cancellation);
         await _writingSentinels;
-        await RunNodesAsync("at the restart", stop => AwaitServiceAsync(stop.Token), cancellation);
+        await RunNodesAsync("at the restart", stop => ServeAndStopAsync(stop.Token), cancellation);
+        // After the checkpoint of a stop, a start builds all indexes anew. The backup then reads every record through them.
+        if (!Failures.Any())
+            await RunNodesAsync("at the start after a stop", stop => BackUpAsync(stop.Token), cancellation);
+        if (_hasBackup && !Failures.Any())
+        {
+            await cluster.WipeAsync();
+            await RunNodesAsync("at the start of empty nodes", stop => RestoreAsync(stop.Token), cancellation);
+        }
+
         _time.Stop();
     }
 
@@ -93,7 +105,7 @@ internal sealed class LoadRun(LoadCase load, RealCluster cluster)
         }
         catch (Exception e) when (e is TimeoutException or InvalidDataException)
         {
-            cluster.Report(e.Message);
+            cluster.Report($"{_phase}: {e.Message}");
         }
         catch (Exception e) when (IsInterruption(e))
         {
@@ -171,6 +183,39 @@ internal sealed class LoadRun(LoadCase load, RealCluster cluster)
         }
     }
 
+    private async Task ServeAndStopAsync(CancellationToken stop)
+    {
+        await AwaitServiceAsync(stop);
+        Begin("at the stop");
+        if (!(await Task.WhenAll(_running.Select(node => node.StopAsync()))).Contains(true))
+            _interruption ??= "no node has taken a checkpoint at its stop";
+    }
+
+    private async Task BackUpAsync(CancellationToken stop)
+    {
+        await AwaitServiceAsync(stop);
+        await RunCommandAsync("backup", stop);
+        _hasBackup = true;
+    }
+
+    private async Task RestoreAsync(CancellationToken stop)
+    {
+        await RunCommandAsync("restore", stop);
+        await AwaitServiceAsync(stop);
+    }
+
+    /// <exception cref="InvalidDataException">The command has failed.</exception>
+    private async Task RunCommandAsync(string command, CancellationToken stop)
+    {
+        Begin($"during the {command}");
+        string[] arguments = [command, Path.Combine(cluster.Directory, BackupFolder), "--endpoint", $"127.0.0.1:{cluster.Nodes[0].HttpPort}"];
+        using var process = ServerProcess.Start(cluster.Executable, arguments, Path.Combine(cluster.Directory, $"{command}.log"));
+        if (!await process.WaitAsync(2 * Caller.Patience).WaitAsync(stop))
+            throw new TimeoutException($"the command did not end within {2 * Caller.Patience.TotalSeconds} s");
+        if (process.ExitCode != 0)
+            throw new InvalidDataException($"the command failed: {process.LastError}");
+    }
+
     /// <summary>Also waits until each node has applied its committed entries, because the last of them may yet end it.</summary>
     private Task AwaitServiceAsync(CancellationToken stop) => AwaitAllAsync(
         async node => await node.FindObstacleAsync(stop) ?? await CheckSentinelsAsync(node.Node) ?? await node.FindBacklogAsync(stop), stop);
@@ -201,7 +246,7 @@ internal sealed class LoadRun(LoadCase load, RealCluster cluster)
                 await RealTime.Pass(TimeSpan.FromMilliseconds(250), stop);
                 stop.ThrowIfCancellationRequested();
                 if (_time.Elapsed > end)
-                    throw new TimeoutException($"{node.Node.Name} did not serve {_phase} within {Caller.Patience.TotalSeconds} s: {obstacle}");
+                    throw new TimeoutException($"{node.Node.Name} did not serve within {Caller.Patience.TotalSeconds} s: {obstacle}");
             }
         }
 

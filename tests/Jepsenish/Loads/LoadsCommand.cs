@@ -43,13 +43,14 @@ internal static class LoadsCommand
     private static async Task<Result> RunAsync(LoadCase load, string program, bool printsDetails, CancellationToken cancellation)
     {
         var directory = Directory.CreateTempSubdirectory($"raftkv-loads-{load.Seed}-");
-        var keepsLogs = false;
+        var (keepsLogs, kept) = (false, "");
         try
         {
             using var cluster = new RealCluster(directory.FullName, program);
             var run = new LoadRun(load, cluster);
             await run.RunAsync(cancellation);
             keepsLogs = printsDetails || run.Verdict != LoadVerdict.Held || run.OutOfMemoryCount > 0;
+            kept = run.Verdict == LoadVerdict.Failed ? LoadRun.BackupFolder : "";
             Console.WriteLine(keepsLogs ? $"{run} | logs in {directory.FullName}" : $"{run}");
             if (printsDetails)
                 Console.WriteLine(string.Join(Environment.NewLine, run.Details));
@@ -58,7 +59,7 @@ internal static class LoadsCommand
         }
         finally
         {
-            foreach (var unwanted in keepsLogs ? directory.GetDirectories() : [directory])
+            foreach (var unwanted in keepsLogs ? directory.GetDirectories().Where(each => each.Name != kept) : [directory])
                 unwanted.Delete(recursive: true);
         }
     }

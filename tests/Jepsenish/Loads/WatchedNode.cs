@@ -75,6 +75,18 @@ internal sealed partial class WatchedNode
         await _watching;
     }
 
+    /// <summary>Stops the process in order. False if the stop had no time for its checkpoint.</summary>
+    /// <exception cref="InvalidDataException">The stop has failed, or did not end.</exception>
+    public async Task<bool> StopAsync()
+    {
+        await ReadMetricsAsync();
+        var code = await _process.TerminateAsync(RealCluster.StopTime);
+        await _watching;
+        return code == 0 && HasSaid(" checkpoint was taken") && !HasSaid(" crit: ")
+            ? HasSaid("a checkpoint was taken")
+            : throw new InvalidDataException($"{Node.Name} {(code is null ? "did not stop" : $"ended with code {code}")}: {_process.LastError}");
+    }
+
     /// <summary>Returns the failures of a process that has ended.</summary>
     public IEnumerable<string> Failures()
     {
@@ -116,6 +128,8 @@ internal sealed partial class WatchedNode
     [GeneratedRegex("out ?of ?memory", RegexOptions.IgnoreCase)]
     private static partial Regex OutOfMemory();
 
+    private bool HasSaid(string text) => _process.Errors.Any(line => line.Contains(text, StringComparison.Ordinal));
+
     /// <summary>Runs on its own thread, because the callers keep the thread pool busy just when the memory peaks.</summary>
     private void Sample(Func<string> phase, Action onEnd)
     {
@@ -127,7 +141,7 @@ internal sealed partial class WatchedNode
         }
 
         // A node that has failed takes a while to exit, and the kill may come first.
-        if (_process.IsExpectedToEnd && _process.ExitCode == Killed && !_process.Errors.Any(e => e.Contains(" crit: ", StringComparison.Ordinal)))
+        if (_process is { IsExpectedToEnd: true, ExitCode: 0 or Killed } && !HasSaid(" crit: "))
             return;
         _phaseOfEnd = $"{phase()} with code {_process.ExitCode}";
         onEnd();
