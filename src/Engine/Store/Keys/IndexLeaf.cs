@@ -255,9 +255,11 @@ internal sealed class IndexLeaf(int generation) : IndexNode(generation)
     public IndexLeaf Split(int position, ReadOnlySpan<byte> key, bool isNew, out byte[] separator)
     {
         var isInOrder = isNew && _insertions >= Count / 4 && (position == 0 || position == Count || position - _lastInserted is 0 or 1);
+        // A leaf has few long keys, so a key in random order often lands behind them.
+        var isAppended = isInOrder && position == Count
+            && (UsedBytes < Count * LongKeyBytes || (_lastInserted == Count - 1 && _insertions >= Count - 1));
         _insertions = 0;
         var division = key.CommonPrefixLength(Prefix) < KeptPrefix ? position : FindDivision();
-        var isAppended = isInOrder && position == Count;
         var keep = division ?? (Count == 1 || isAppended ? position : Math.Clamp(isInOrder ? position : FindMiddle(), 1, Count - 1));
         byte[]? buffer = null;
         separator = keep == 0 || keep == Count ? SeparatorFrom(key, isBelow: keep == 0) : SeparatorAfter(keep - 1, KeyAt(keep, ref buffer));
