@@ -1,3 +1,5 @@
+using RaftKv.Hosting.Settings;
+
 namespace RaftKv.AspNetCore.Hubs;
 
 /// <summary>Bounds the sum of the messages that the clients of all hubs have not read. Thread-safe.</summary>
@@ -9,7 +11,7 @@ internal sealed class UnreadMessages(long limit)
     private long _bytes;
 
     public static UnreadMessages OfProcess { get; } =
-        new(Math.Max(2 * LocalConnection.MaxUnreadBytes, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 8));
+        new(Math.Max(2 * LocalConnection.MaxUnreadBytes, HeapLimit.Original / 8));
 
     public void Add(LocalConnection connection)
     {

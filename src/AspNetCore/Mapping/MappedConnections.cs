@@ -22,15 +22,15 @@ internal sealed class MappedConnections(Action<Socket, int, Action> onFirstUse)
     /// Lets Kestrel read less ahead in a small container, unless the application has chosen an amount. Kestrel reads before a request reaches the
     /// node, and Linux then enlarges the socket's buffer. Works only before the web server starts.
     /// </summary>
-    public static void LimitReadAhead(IServiceProvider application, long? containerBytes)
+    public static void LimitReadAhead(IServiceProvider application, long containerBytes)
     {
-        if (containerBytes is not { } bytes || !ClientBuffers.IsSmall(bytes))
+        if (!ClientBuffers.IsSmall(containerBytes))
             return;
         var sockets = application.GetRequiredService<IOptions<SocketTransportOptions>>().Value;
         if (sockets.MaxReadBufferSize == new SocketTransportOptions().MaxReadBufferSize)
             sockets.MaxReadBufferSize = ReadAheadBytes;
         // Reading Kestrel's options runs the application's callbacks, which may load certificates. So it must not happen earlier.
-        application.GetRequiredService<IHostApplicationLifetime>().ApplicationStarted.Register(() => LimitHttp2(application, bytes));
+        application.GetRequiredService<IHostApplicationLifetime>().ApplicationStarted.Register(() => LimitHttp2(application, containerBytes));
     }
 
     public Task RunAsync(HttpContext context, RequestDelegate next)

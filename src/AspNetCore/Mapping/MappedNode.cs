@@ -5,6 +5,7 @@ using RaftKv.Engine.Io;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Node;
 using RaftKv.Hosting.Ports;
+using RaftKv.Hosting.Settings;
 using RaftKv.Redis.Audit;
 using RaftKv.Redis.Listeners;
 
@@ -34,7 +35,8 @@ internal sealed class MappedNode
     public MappedNode(RaftKvNode node, IServiceProvider application)
     {
         (_node, _application, _lifetime) = (node, application, application.GetRequiredService<IHostApplicationLifetime>());
-        MappedConnections.LimitReadAhead(application, ClientSockets.OfProcess?.ContainerBytes);
+        // Kestrel's buffers are in the heap, so a small heap needs the limit also where no container counts sockets.
+        MappedConnections.LimitReadAhead(application, ClientSockets.OfProcess?.ContainerBytes ?? MemoryDefaults.Available / 3 * 4);
         var connections = new MappedConnections(static (socket, open, disconnect) => ClientSockets.OfProcess?.Add(socket, open, disconnect));
         var guards = new ApplicationBuilder(application).Use(connections.RunAsync).Use(ResponseGuard.RunAsync).Use(PathGuard.RunAsync);
         guards.Run(AdmitAsync);

@@ -273,7 +273,10 @@ public sealed class MemoryAccount(Func<long> limit)
         }
 
         /// <summary>Shrinks, or grows within a limited time. After false, the size is unchanged.</summary>
-        public async ValueTask<bool> TryResizeAsync(long bytes, CancellationToken cancellationToken)
+        public ValueTask<bool> TryResizeAsync(long bytes, CancellationToken cancellationToken) => TryResizeAsync(bytes, bytes, cancellationToken);
+
+        /// <summary>The same for a generous estimate. Only <paramref name="leastBytes"/> must fit into the heap.</summary>
+        public async ValueTask<bool> TryResizeAsync(long bytes, long leastBytes, CancellationToken cancellationToken)
         {
             var before = Bytes;
             if (!TryGrow(bytes))
@@ -288,7 +291,7 @@ public sealed class MemoryAccount(Func<long> limit)
                 }
             }
 
-            Shrink(Bytes > before && account.ExceedsHeap(bytes) ? before : bytes);
+            Shrink(Bytes > before && account.ExceedsHeap(leastBytes) ? before : bytes);
             if (Bytes < bytes)
                 cancellationToken.ThrowIfCancellationRequested();
             return Bytes == bytes;

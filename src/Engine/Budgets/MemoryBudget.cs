@@ -34,6 +34,9 @@ public sealed class MemoryBudget(Func<long> limit, int shards)
     /// <summary>Bytes that the heap of the process can take.</summary>
     public long HeapLimit { get => Math.Max(field, Ceiling); init; }
 
+    /// <summary>Bytes by which the heap is smaller than the one from which <see cref="Ceiling"/> follows.</summary>
+    public long HeapCut { get; init; }
+
     /// <summary>Bytes that the data may take together with a second copy of its indexes, for a limited time.</summary>
     public long CopyCeiling => Math.Max(Ceiling, HeapLimit - Math.Max(48 << 20, HeapLimit / 8));
 

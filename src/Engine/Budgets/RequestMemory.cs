@@ -25,7 +25,7 @@ public sealed class RequestMemory
     private const long MaxAccountBytes = 1 << 30, SmallBacklog = 256 << 10;
 
     /// <summary>Up to this size, a heap with an application and full indexes can lack the room for the copies of a long write.</summary>
-    private const long SmallHeap = 256 << 20;
+    private const long SmallHeap = 384 << 20;
 
     private readonly FairAllowance<string> _commands = new(Ratio);
     private readonly FreeHeap? _heap;
@@ -51,7 +51,8 @@ public sealed class RequestMemory
     public long Used => _commands.Used + Input.Used + Replies.Used + Reads.Used;
 
     /// <summary>Bytes that a single request can count on: the heap beside the data and the host's own memory.</summary>
-    public long LargestRequest => Math.Max((Math.Min(_budget.Ceiling, long.MaxValue / 2) / 3 * 4) - _budget.DataBytes, 16 * FewBytes);
+    public long LargestRequest =>
+        Math.Max((Math.Min(_budget.Ceiling, long.MaxValue / 2) / 3 * 4) - _budget.HeapCut - _budget.DataBytes, 16 * FewBytes);
 
     /// <summary>Bytes above which a request cannot fit, even into an idle node.</summary>
     public long HeapBesideData => Math.Max(_budget.HeapLimit - _budget.DataBytes, LargestRequest);

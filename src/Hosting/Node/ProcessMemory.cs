@@ -43,6 +43,10 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
     /// <summary>Returns the bytes that the heap has taken from the system.</summary>
     public Func<long> CommittedHeap { get; init; } = static () => Math.Max(GC.GetGCMemoryInfo().TotalCommittedBytes, GC.GetTotalMemory(false));
 
+    /// <inheritdoc cref="HeapLimit.FitInto"/>
+    public Func<long?> FitHeap { get; init; } =
+        static () => ClientSockets.OfProcess is { } container ? HeapLimit.FitInto(container.ContainerBytes) : null;
+
     /// <inheritdoc cref="NativeHeap.TryTrim"/>
     public Func<bool> TrimNativeHeap { get; init; } = NativeHeap.TryTrim;
 
@@ -92,16 +96,17 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
     public MemoryBudget CreateBudget(RaftKvOptions options, int shards, bool takesAll = false)
     {
         var isShared = options.MemoryBytes == 0;
-        var bytes = isShared && takesAll ? available : BudgetOf(options, shards);
         var isEmbedded = !options.OwnsProcess && IsMeasured;
-        var fitted = isEmbedded && ClientSockets.OfProcess is { } container ? HeapLimit.FitInto(container.ContainerBytes) : null;
+        var heap = (isEmbedded ? FitHeap() : null) ?? available;
+        var bytes = isShared && takesAll ? heap : BudgetOf(options, shards);
         MemoryBudget budget = null!;
         return budget = new MemoryBudget(Limit, shards)
         {
             Ceiling = MemoryDefaults.Budget(available, ownsProcess: true),
             BurstCeiling = available - WorkingBytes,
-            HeapLimit = fitted ?? available,
-            RoomForPages = () => MakeRoomForPages(budget.BytesOf(MemoryPart.Pages)),
+            HeapLimit = heap,
+            HeapCut = available - heap,
+            RoomForPages = () => MakeRoomForPages(budget.BytesOf(MemoryPart.Pages), shards),
             SpareOnMachine = IsMeasured && options.FixedStoreMemoryBytes is null ? MeasureSpare : null,
             Heap = isEmbedded ? LazyInitializer.EnsureInitialized(ref _heap, CreateHeap) : null,
         };
@@ -151,14 +156,16 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
     }
 
     /// <summary>Returns the room for pages. If the heap leaves none, they need the memory that the runtime's compiler has freed.</summary>
-    private long MakeRoomForPages(long pages)
+    private long MakeRoomForPages(long pages, int shards)
     {
         var (sockets, free) = MeasureContainer();
         // The pages go before a client loses its connection.
         var forSockets = sockets > ClientSockets.FewBytes ? sockets + ClientSockets.ReserveBytes : sockets;
         var estimated = (available / 3 * 4) - OutsideHeapBytes - CommittedHeap() - forSockets;
         // Threads and compiled code can exceed the estimate. The kernel would then evict the program's code, and read it again all the time.
-        var room = Math.Min(estimated, pages + free - ClientSockets.ReserveBytes);
+        var measured = pages + free - ClientSockets.ReserveBytes;
+        // The caches go below their smallest sizes only without any room.
+        var room = Math.Min(estimated, measured < shards * CacheSizes.Smallest.Pages ? 0 : measured);
         if (room <= 0 && Milliseconds() is var now && now >= Volatile.Read(ref _nextTrim))
         {
             Volatile.Write(ref _nextTrim, now + TrimInterval);

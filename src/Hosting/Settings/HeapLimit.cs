@@ -9,18 +9,18 @@ namespace RaftKv.Hosting.Settings;
 /// </remarks>
 internal static class HeapLimit
 {
-    /// <summary>
-    /// Compiled code, the runtime, the smallest pages of a store, and sockets. With more, 256 MiB would no longer hold the default budget beside
-    /// the 96 MiB that version 0.6 has promised to an application.
-    /// </summary>
-    private const long OutsideBytes = 96L << 20;
+    /// <summary>Compiled code, the compiler's memory, the runtime, the smallest pages of a store, sockets, and the files of the program.</summary>
+    private const long OutsideBytes = 160L << 20;
+
+    /// <summary>With more, the heap would no longer hold the default budget beside the part that the guide leaves to an application.</summary>
+    private const long MaxCutBytes = 32L << 20;
 
     private static readonly string[] Settings = ["HeapHardLimit", "HeapHardLimitPercent"];
 
     private static readonly Lock Gate = new();
     private static (long From, long To)? _fit;
 
-    /// <summary>The limit without <see cref="FitInto"/>, from which the default budget follows.</summary>
+    /// <summary>The limit without <see cref="FitInto"/>, from which the default budget and the limits of requests follow.</summary>
     public static long Original
     {
         get
@@ -36,7 +36,8 @@ internal static class HeapLimit
 
     /// <summary>Returns the limit that fits a container; null if the present one fits, or is not the runtime's default.</summary>
     public static long? Choose(long present, long containerBytes) =>
-        Math.Abs(present - (containerBytes / 4 * 3)) < 1 << 20 && containerBytes - OutsideBytes < present ? containerBytes - OutsideBytes : null;
+        Math.Abs(present - (containerBytes / 4 * 3)) < 1 << 20 && containerBytes - OutsideBytes < present
+            ? Math.Max(containerBytes - OutsideBytes, present - MaxCutBytes) : null;
 
     /// <summary>Lowers the limit for the rest of the process. Returns the lowered limit; null if the original one stays.</summary>
     public static long? FitInto(long containerBytes)

@@ -1,3 +1,5 @@
+using RaftKv.Hosting.Settings;
+
 namespace RaftKv.Redis.Connections;
 
 /// <summary>
@@ -33,7 +35,7 @@ internal sealed partial class ClientMemory(long limit, Func<ICollection<Connecte
     /// Default limit: an eighth of the process' memory, between 256 MiB (or a quarter, if that is less) and 1 GiB. The
     /// store and the log need the rest.
     /// </summary>
-    public static long DefaultLimit => LimitOf(GC.GetGCMemoryInfo().TotalAvailableMemoryBytes);
+    public static long DefaultLimit => LimitOf(HeapLimit.Original);
 
     /// <summary>Returns the default limit for a process with this much memory.</summary>
     internal static long LimitOf(long available) => Math.Clamp(available / 8, Math.Min(256L << 20, available / 4), 1L << 30);

@@ -1,5 +1,6 @@
 using RaftKv.Engine.Io;
 using RaftKv.Hosting.Ports;
+using RaftKv.Hosting.Settings;
 using RaftKv.Redis.Connections;
 
 namespace RaftKv.Redis.Listeners;
@@ -39,7 +40,7 @@ internal sealed record DescriptorBudget(long Limit, int Nodes)
     public const int Minimum = RuntimeDescriptors + 32;
 
     public static DescriptorBudget OfProcess(int nodes = 1) =>
-        new(ProcessLimits.MaxOpenFiles ?? int.MaxValue, nodes) { MemoryBytes = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / nodes };
+        new(ProcessLimits.MaxOpenFiles ?? int.MaxValue, nodes) { MemoryBytes = HeapLimit.Original / nodes };
 
     /// <summary>Descriptors that client connections cannot use.</summary>
     public long Reserve => RuntimeDescriptors + (NodeDescriptors * Nodes);

@@ -39,15 +39,34 @@ public sealed class FreeHeapTests
 
     [Theory]
     [InlineData(192, 256, 160L)]
-    [InlineData(240, 320, 224L)]
-    [InlineData(384, 512, null)]
+    [InlineData(384, 512, 352L)]
+    [InlineData(450, 600, 440L)]
+    [InlineData(480, 640, null)]
     [InlineData(200, 256, null)]
     public void Only_the_default_limit_of_the_heap_is_lowered_to_fit_a_small_container(long present, long container, long? expected) =>
         Assert.Equal(expected * Mebibyte, HeapLimit.Choose(present * Mebibyte, container * Mebibyte));
 
+    [Fact]
+    public void The_largest_request_and_a_budget_of_all_memory_follow_the_lowered_heap()
+    {
+        var process = new ProcessMemory(384 * Mebibyte, static _ => 0) { FitHeap = static () => 352 * Mebibyte };
+        Assert.Equal(304 * Mebibyte, new RequestMemory(process.CreateBudget(new(), shards: 1)).LargestRequest);
+        Assert.Equal(352 * Mebibyte, process.CreateBudget(new(), shards: 1, takesAll: true).Limit);
+    }
+
+    [Fact]
+    public async Task A_generous_reservation_needs_only_its_least_size_in_the_heap()
+    {
+        var process = new ProcessMemory(384 * Mebibyte, static _ => 200 * Mebibyte);
+        var input = new RequestMemory(process.CreateBudget(new(), shards: 1)).Input;
+        Wait.Until(() => input.ExceedsHeap(190 * Mebibyte));
+        using var allotment = input.Begin("tenant");
+        Assert.True(await allotment.TryResizeAsync(190 * Mebibyte, leastBytes: 100 * Mebibyte, default));
+    }
+
     [Theory]
-    [InlineData(192, true)]
-    [InlineData(384, false)]
+    [InlineData(384, true)]
+    [InlineData(385, false)]
     public async Task Only_a_small_heap_refuses_long_input(long heap, bool refuses)
     {
         var process = new ProcessMemory(heap * Mebibyte, _ => heap * Mebibyte);

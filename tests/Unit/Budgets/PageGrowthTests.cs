@@ -86,8 +86,8 @@ public sealed class PageGrowthTests : IDisposable
     /// <summary>By the estimate, the pages may keep their 20 MiB.</summary>
     [Theory]
     [InlineData(190, 21)]
-    [InlineData(205, 11)]
-    [InlineData(214, 2)]
+    [InlineData(200, 16)]
+    [InlineData(201, 0)]
     public void Pages_yield_to_threads_and_compiled_code_that_fill_the_container(int anonymous, int room)
     {
         Write("proc/self/cgroup", "0::/");

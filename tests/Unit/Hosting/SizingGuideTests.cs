@@ -40,7 +40,7 @@ public sealed class SizingGuideTests
     /// <param name="ofProcess">MiB of the application's half that the process needs outside its heap. MemoryLimitTests runs with the rest.</param>
     [Theory]
     [InlineData(256, "256 MiB", -32, 32)]
-    [InlineData(512, "512 MiB", 32, 0)]
+    [InlineData(512, "512 MiB", 32, 32)]
     [InlineData(1024, "1 GiB", 160, 0)]
     public void A_container_has_the_listed_budgets_and_room_for_pages_beside_a_full_heap(long container, string name, long pages, long ofProcess)
     {

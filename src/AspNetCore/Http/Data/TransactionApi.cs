@@ -47,9 +47,9 @@ internal static class TransactionApi
         if (!await ApiResponse.TryReadAsync(context, body, MaxBody, input, ReserveBodyAsync))
             throw new ArgumentException("The body must contain operations: {\"success\":[{\"put\":\"key\",\"value\":\"text\"}]}.");
         var tenant = tenants.Open(context, name);
-        var size = body.Length > ShortBody ? TransactionSize.Measure(body.Span, tenants.Memory.HeapBesideData) : new(0, long.MaxValue);
+        var size = body.Length > ShortBody ? TransactionSize.Measure(body.Span, tenants.Memory.HeapBesideData) : new(0, 0, long.MaxValue);
         if (size.Memory > 0)
-            await ResizeAsync(input, size.Memory, context.RequestAborted);
+            await ResizeAsync(input, size.Memory, context.RequestAborted, size.Least);
         reply.WaitsForTurns = !input.IsExempt;
         var request = ApiResponse.ParseJson<TransactionRequest>(context, body.Span);
         body.ClearAndTrim();
@@ -99,9 +99,9 @@ internal static class TransactionApi
         }
     }
 
-    private static async ValueTask ResizeAsync(MemoryAccount.Allotment memory, long bytes, CancellationToken cancellationToken)
+    private static async ValueTask ResizeAsync(MemoryAccount.Allotment memory, long bytes, CancellationToken cancellationToken, long? least = null)
     {
-        if (!await memory.TryResizeAsync(bytes, cancellationToken))
+        if (!await memory.TryResizeAsync(bytes, least ?? bytes, cancellationToken))
             throw new UnavailableException(UnavailableCause.Overloaded, "The node has no memory for this long request; nothing was changed.");
     }
 

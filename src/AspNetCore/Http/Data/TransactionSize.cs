@@ -7,8 +7,9 @@ namespace RaftKv.AspNetCore.Http;
 
 /// <summary>The size of a transaction, measured in its body before it is parsed.</summary>
 /// <param name="Memory">Bytes to reserve for the request once it is built.</param>
+/// <param name="Least">Bytes that it certainly needs.</param>
 /// <param name="MaxRunning">The most operations of a branch that can run in the heap.</param>
-internal readonly record struct TransactionSize(long Memory, long MaxRunning)
+internal readonly record struct TransactionSize(long Memory, long Least, long MaxRunning)
 {
     /// <summary>Estimated memory for each byte of a long body: the body, its strings in UTF-16, the batch, and the command.</summary>
     public const long CostOfByte = 5;
@@ -28,9 +29,10 @@ internal readonly record struct TransactionSize(long Memory, long MaxRunning)
         var (conditions, success, failure) = CountItems(body);
         var items = conditions + success + failure;
         var free = heap - body.Length - (LeastOfObject * items);
-        if (free < LeastOfRun * (conditions == 0 ? success : Math.Min(success, failure)))
+        var ofRun = LeastOfRun * (conditions == 0 ? success : Math.Min(success, failure));
+        if (free < ofRun)
             throw Refusal(items);
-        return new(Math.Min((CostOfByte * body.Length) + (CostOfObject * items), heap), free / LeastOfRun);
+        return new(Math.Min((CostOfByte * body.Length) + (CostOfObject * items), heap), heap - free + ofRun, free / LeastOfRun);
     }
 
     public static LimitExceededException Refusal(int operations) =>

@@ -1,3 +1,5 @@
+using RaftKv.Hosting.Settings;
+
 namespace RaftKv.Redis.Scripts.Interpreter;
 
 /// <summary>The limits of one run.</summary>
@@ -7,7 +9,7 @@ internal sealed record ScriptLimits
     public const int InitialBytes = 64 * 1024;
 
     // The garbage of several ended runs can be resident at once, outside the reserved memory.
-    private static readonly long DefaultMemoryBytes = Math.Min(64 << 20, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 8);
+    private static readonly long DefaultMemoryBytes = Math.Min(64 << 20, HeapLimit.Original / 8);
 
     /// <summary>Maximum time in the interpreter. Waits for commands and for a thread do not count.</summary>
     public TimeSpan Time { get; init; } = TimeSpan.FromSeconds(2);

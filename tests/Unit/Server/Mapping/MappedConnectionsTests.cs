@@ -45,12 +45,11 @@ public sealed class MappedConnectionsTests
     [InlineData(2048, 1 << 20, MappedConnections.ReadAheadBytes)]
     [InlineData(256, 4 << 20, 4 << 20)]
     [InlineData(2049, 1 << 20, 1 << 20)]
-    [InlineData(0, 1 << 20, 1 << 20)]
     public async Task Kestrel_reads_less_ahead_only_in_a_small_container_and_still_takes_long_requests(long mebibytes, int chosen, int expected)
     {
         await using var web = await MappedApplication.StartAsync(null, app =>
         {
-            MappedConnections.LimitReadAhead(app.Services, mebibytes == 0 ? null : mebibytes << 20);
+            MappedConnections.LimitReadAhead(app.Services, mebibytes << 20);
             app.Run(async context => await context.Response.WriteAsync($"{(await new StreamReader(context.Request.Body).ReadToEndAsync()).Length}"));
         }, builder => builder.WebHost.UseSockets(sockets => sockets.MaxReadBufferSize = chosen)
             .ConfigureKestrel(kestrel => kestrel.Limits.MaxRequestHeadersTotalSize = 256 << 10));
