@@ -36,7 +36,8 @@ internal sealed class MappedNode
     {
         (_node, _application, _lifetime) = (node, application, application.GetRequiredService<IHostApplicationLifetime>());
         // Kestrel's buffers are in the heap, so a small heap needs the limit also where no container counts sockets.
-        MappedConnections.LimitReadAhead(application, ClientSockets.OfProcess?.ContainerBytes ?? MemoryDefaults.Available / 3 * 4);
+        var aroundHeap = MemoryDefaults.Available / 3 * 4;
+        MappedConnections.LimitReadAhead(application, Math.Min(aroundHeap, ClientSockets.OfProcess?.ContainerBytes ?? aroundHeap));
         var connections = new MappedConnections(static (socket, open, disconnect) => ClientSockets.OfProcess?.Add(socket, open, disconnect));
         var guards = new ApplicationBuilder(application).Use(connections.RunAsync).Use(ResponseGuard.RunAsync).Use(PathGuard.RunAsync);
         guards.Run(AdmitAsync);

@@ -98,7 +98,7 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
         var isShared = options.MemoryBytes == 0;
         var isEmbedded = !options.OwnsProcess && IsMeasured;
         var heap = (isEmbedded ? FitHeap() : null) ?? available;
-        var bytes = isShared && takesAll ? heap : BudgetOf(options, shards);
+        var bytes = isShared && takesAll ? available : BudgetOf(options, shards);
         MemoryBudget budget = null!;
         return budget = new MemoryBudget(Limit, shards)
         {

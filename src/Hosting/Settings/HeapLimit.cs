@@ -20,7 +20,7 @@ internal static class HeapLimit
     private static readonly Lock Gate = new();
     private static (long From, long To)? _fit;
 
-    /// <summary>The limit without <see cref="FitInto"/>, from which the default budget and the limits of requests follow.</summary>
+    /// <summary>The limit without <see cref="FitInto"/>, from which the default budget and the limits of scripts and clients follow.</summary>
     public static long Original
     {
         get

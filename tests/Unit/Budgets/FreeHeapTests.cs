@@ -47,11 +47,11 @@ public sealed class FreeHeapTests
         Assert.Equal(expected * Mebibyte, HeapLimit.Choose(present * Mebibyte, container * Mebibyte));
 
     [Fact]
-    public void The_largest_request_and_a_budget_of_all_memory_follow_the_lowered_heap()
+    public void The_largest_request_follows_the_lowered_heap_and_no_budget_does()
     {
         var process = new ProcessMemory(384 * Mebibyte, static _ => 0) { FitHeap = static () => 352 * Mebibyte };
         Assert.Equal(304 * Mebibyte, new RequestMemory(process.CreateBudget(new(), shards: 1)).LargestRequest);
-        Assert.Equal(352 * Mebibyte, process.CreateBudget(new(), shards: 1, takesAll: true).Limit);
+        Assert.Equal(384 * Mebibyte, process.CreateBudget(new(), shards: 1, takesAll: true).Limit);
     }
 
     [Fact]

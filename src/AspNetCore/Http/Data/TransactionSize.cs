@@ -7,7 +7,7 @@ namespace RaftKv.AspNetCore.Http;
 
 /// <summary>The size of a transaction, measured in its body before it is parsed.</summary>
 /// <param name="Memory">Bytes to reserve for the request once it is built.</param>
-/// <param name="Least">Bytes that it certainly needs.</param>
+/// <param name="Least">The least memory of the longest branch that may run.</param>
 /// <param name="MaxRunning">The most operations of a branch that can run in the heap.</param>
 internal readonly record struct TransactionSize(long Memory, long Least, long MaxRunning)
 {
@@ -29,10 +29,11 @@ internal readonly record struct TransactionSize(long Memory, long Least, long Ma
         var (conditions, success, failure) = CountItems(body);
         var items = conditions + success + failure;
         var free = heap - body.Length - (LeastOfObject * items);
-        var ofRun = LeastOfRun * (conditions == 0 ? success : Math.Min(success, failure));
-        if (free < ofRun)
+        var (shorter, longer) = conditions == 0 ? (success, success) : (Math.Min(success, failure), Math.Max(success, failure));
+        if (free < LeastOfRun * shorter)
             throw Refusal(items);
-        return new(Math.Min((CostOfByte * body.Length) + (CostOfObject * items), heap), heap - free + ofRun, free / LeastOfRun);
+        var least = heap - free + (LeastOfRun * (free < LeastOfRun * longer ? shorter : longer));
+        return new(Math.Min((CostOfByte * body.Length) + (CostOfObject * items), heap), least, free / LeastOfRun);
     }
 
     public static LimitExceededException Refusal(int operations) =>

@@ -125,6 +125,8 @@ public sealed class TransactionApiTests : IAsyncLifetime, IDisposable
         Assert.Equal(isRefused, Record.Exception(() => TransactionSize.Measure(body, 3_500_000).Memory) is LimitExceededException);
         if (!isRefused)
             Assert.InRange(TransactionSize.Measure(body, 3_500_000).MaxRunning, 5_000, 9_999);
+        // In a larger heap the long branch may run, so it counts.
+        Assert.InRange(TransactionSize.Measure(body, 1 << 30).Least, 3_500_001, 1 << 30);
     }
 
     [Fact]
