@@ -1,6 +1,6 @@
+using RaftKv.Engine;
 using RaftKv.Engine.Io;
 using RaftKv.Hosting.Ports;
-using RaftKv.Hosting.Settings;
 using RaftKv.Redis.Connections;
 
 namespace RaftKv.Redis.Listeners;

@@ -203,7 +203,7 @@ internal static class LayerRules
         ("src/Backup/Azure", [$"{Hosting}/Api"]),
         ("src/Redis/Audit", [$"{Hosting}/Audit"]),
         ("src/Redis/Protocol", [Engine, Buffers]),
-        ("src/Redis/Scripts/Interpreter", [$"{Redis}/Protocol"]),
+        ("src/Redis/Scripts/Interpreter", [Engine, $"{Redis}/Protocol"]),
         ("src/Redis/Channels", [Engine, Buffers, State, $"{State}/Encoding", $"{Hosting}/Api", $"{Hosting}/Watches", $"{Hosting}/Facade",
             $"{Redis}/Protocol"]),
         ("src/Redis/Execution", [.. Client, $"{Hosting}/Cluster", $"{Hosting}/Audit", $"{Hosting}/Node", $"{Hosting}/Facade", $"{Redis}/Protocol",

@@ -1,6 +1,6 @@
+using RaftKv.Engine;
 using RaftKv.Engine.Budgets;
 using RaftKv.Hosting.Node;
-using RaftKv.Hosting.Settings;
 using RaftKv.Tests.Harness;
 using Xunit;
 

@@ -1,4 +1,4 @@
-using RaftKv.Hosting.Settings;
+using RaftKv.Engine;
 
 namespace RaftKv.Redis.Scripts.Interpreter;
 

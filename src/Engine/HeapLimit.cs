@@ -1,13 +1,13 @@
 using System.Runtime.CompilerServices;
 
-namespace RaftKv.Hosting.Settings;
+namespace RaftKv.Engine;
 
 /// <summary>The runtime's limit for the heap of this process. Thread-safe.</summary>
 /// <remarks>
 /// .NET allows the heap three quarters of a container. In a small one, a web application needs more than the rest for its compiled code and the
 /// runtime. So the kernel would end the process before the garbage collector sees a reason to save memory.
 /// </remarks>
-internal static class HeapLimit
+public static class HeapLimit
 {
     /// <summary>Compiled code, the compiler's memory, the runtime, the smallest pages of a store, sockets, and the files of the program.</summary>
     private const long OutsideBytes = 160L << 20;
