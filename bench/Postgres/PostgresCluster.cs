@@ -40,7 +40,7 @@ internal sealed class PostgresCluster(string programs) : IAsyncDisposable
         {
             if (i > 0)
                 await RunAsync("pg_basebackup", [.. Login, "-D", $"{i}", "-R", "-c", "fast"], cancellation);
-            // A cancelled start could leave a server that nobody stops.
+            // The start is not cancelled, because its server could then come up after the stop.
             if (!await TryControlAsync($"{i}", "-l", $"{i}.log", "-w", "-o", $"-p {_ports[i]} {Settings}", "start"))
                 throw new InvalidOperationException($"PostgreSQL did not start:\n{File.ReadAllText(Path.Combine(_directory, $"{i}.log"))}");
         }
