@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Globalization;
 using System.Net.Sockets;
 using RaftKv.Engine.State;
@@ -15,8 +14,6 @@ namespace RaftKv.Tests.Unit.Server.Resp;
 [Trait(Tier.Name, Tier.Wide.Redis)]
 public sealed partial class RedisComparisonTests
 {
-    private const string Program = "/usr/bin/redis-server";
-
     private static readonly string[] Keys = ["a", "b", "c", "", "k\0\r\n\u00ff"];
     private static readonly string[] Names = ["f", "g", "", "0", "f\0", "\u00ff\u00fe", "n1", "n64", new('w', 1_100)];
     private static readonly string[] Integers =
@@ -45,25 +42,16 @@ public sealed partial class RedisComparisonTests
     /// <summary>Starts both servers, and runs a test with three pairs of connections. The first pair uses RESP3.</summary>
     private static async Task ConnectAsync(int seed, int partitions, Func<List<Pair>, Task> testAsync)
     {
-        Skip.IfNot(File.Exists(Program), $"{Program} is missing: apt-get install redis-server");
-        var port = FreePorts.Take();
-        using var redis = Process.Start(new ProcessStartInfo(Program, ["--bind", "127.0.0.1", "--port", $"{port}", "--save", ""])
-        {
-            RedirectStandardOutput = true,
-        })!;
+        using var redis = await RedisProcess.StartAsync();
         var pairs = new List<Pair>();
         try
         {
-            var log = new List<string>();
-            while (await redis.StandardOutput.ReadLineAsync() is { } line && !line.Contains("Ready to accept", StringComparison.Ordinal))
-                log.Add(line);
-            Skip.IfNot(log.Exists(l => l.Contains("version=7.0.", StringComparison.Ordinal)), $"{Program} is not of version 7.0");
             using var fixture = new RespFixture(schedule: static item => item.Execute(), channels: KeyEventSettingTests.CreateHub("K"));
             fixture.Executor.FeatureLevel = FeatureLevel.Current;
             var token = await fixture.CreateTenantAsync("shop", new TenantSettings { Partitions = partitions });
             for (var i = 0; i < 3; i++)
             {
-                pairs.Add(new Pair(fixture.Connect(), new TcpClient("127.0.0.1", port) { NoDelay = true, ReceiveTimeout = 60_000 }, seed));
+                pairs.Add(new Pair(fixture.Connect(), new TcpClient("127.0.0.1", redis.Port) { NoDelay = true, ReceiveTimeout = 60_000 }, seed));
                 await pairs[i].OursAsync(["AUTH", "shop", token]);
             }
 
@@ -74,7 +62,6 @@ public sealed partial class RedisComparisonTests
         finally
         {
             pairs.ForEach(p => p.Dispose());
-            redis.Kill();
         }
     }
 

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net.Sockets;
 using RaftKv.Tests.Harness;
 using RaftKv.Tests.Unit.Server.Resp;
@@ -10,35 +9,14 @@ namespace RaftKv.Tests.Unit.Server.Interpreter.Generated;
 [Trait(Tier.Name, Tier.Gate)]
 public sealed class GeneratedProgramTests
 {
-    private const string Program = "/usr/bin/redis-server";
-
     [SkippableFact]
     public async Task Generated_programs_have_the_results_of_Redis()
     {
-        Skip.IfNot(File.Exists(Program), $"{Program} is missing: apt-get install redis-server");
-        var port = FreePorts.Take();
-
-        // Redis compares strings by its locale.
-        using var redis = Process.Start(new ProcessStartInfo(Program, ["--bind", "127.0.0.1", "--port", $"{port}", "--save", ""])
-        {
-            RedirectStandardOutput = true,
-            Environment = { ["LC_ALL"] = "C" },
-        })!;
-        try
-        {
-            var log = "";
-            while (!log.Contains("Ready to accept", StringComparison.Ordinal) && await redis.StandardOutput.ReadLineAsync() is { } line)
-                log += line;
-            Skip.IfNot(log.Contains("version=7.0.", StringComparison.Ordinal), $"{Program} is not of version 7.0");
-            using var client = new TcpClient("127.0.0.1", port) { NoDelay = true, ReceiveTimeout = 60_000 };
-            using var stream = new BufferedStream(client.GetStream());
-            foreach (var seed in CaseCount.Seeds(200))
-                await CompareAsync(seed, stream);
-        }
-        finally
-        {
-            redis.Kill();
-        }
+        using var redis = await RedisProcess.StartAsync();
+        using var client = new TcpClient("127.0.0.1", redis.Port) { NoDelay = true, ReceiveTimeout = 60_000 };
+        using var stream = new BufferedStream(client.GetStream());
+        foreach (var seed in CaseCount.Seeds(200))
+            await CompareAsync(seed, stream);
     }
 
     private static async Task CompareAsync(ulong seed, Stream redis)
