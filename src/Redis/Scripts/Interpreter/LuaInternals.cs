@@ -41,6 +41,10 @@ internal static class LuaInternals
     [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "array")]
     public static extern ref LuaValue[] ArrayOf(LuaTable table);
 
+    /// <summary>Returns the slot of a key, even if its value is nil, or a null reference. The key must not be nil.</summary>
+    [UnsafeAccessor(UnsafeAccessorKind.Method, Name = "FindValue")]
+    public static extern ref LuaValue SlotOf(LuaTable table, LuaValue key);
+
     /// <summary>Returns the occupied entries of a table's hash part. A key whose value is nil keeps its entry.</summary>
     public static int UsedFields(LuaTable table) => CountOf(DictionaryOf(table));
 

@@ -40,17 +40,18 @@ internal static class LuaOperators
         return call.Return();
     });
 
-    /// <summary>Precedes an assignment to a table. Each of <c>t[9]</c>, <c>t[17]</c>, <c>t[33]</c> and so on doubles the table.</summary>
+    /// <summary>
+    /// Precedes an assignment to a table, and gives an absent key a value, so that the instruction only replaces it. For a table with a metatable,
+    /// the instruction calls <see cref="Metamethods"/> instead. Either way, only <see cref="LuaValues.Set"/> adds keys that may be integers.
+    /// </summary>
     public static readonly LuaFunction ReserveSlot = NativeFunction.Create("[]", call =>
     {
         if (!call[0].TryRead(out LuaTable table))
             return call.Return();
         var key = call.Has(1) ? call[1] : throw call.Run.Error("table index is nil");
-        // The instruction replaces a present value in its place.
-        if (table.TryGetValue(key, out _))
-            call.Run.Budget.Reserve(0);
-        else
-            call.Run.Budget.ReserveGrowth(table, key);
+        call.Run.Budget.Reserve(0);
+        if (table.Metatable is null && !table.TryGetValue(key, out _))
+            call.Run.Set(table, key, true);
         return call.Return();
     });
 

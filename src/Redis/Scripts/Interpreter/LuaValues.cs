@@ -1,4 +1,5 @@
 using System.Numerics;
+using System.Runtime.CompilerServices;
 using System.Text;
 using Lua;
 
@@ -60,38 +61,34 @@ internal static class LuaValues
         return (int)present;
     }
 
-    /// <summary>Reserves the bytes that an assignment allocates. Both parts of a table double when they are full.</summary>
-    /// <param name="capacity">The number of fields for which the table was created, if known.</param>
-    public static void ReserveGrowth(this ScriptBudget budget, LuaTable table, LuaValue key, int capacity = 0)
-    {
-        const int MinSlots = 8, MaxArrayGap = 4096, SmallCount = 256, MovedBytes = 32;
-        var (index, slots, fields) = (key.AsIndex(), table.GetArraySpan().Length, LuaInternals.UsedFields(table));
-        if (index > 0 && index <= Math.Max(MinSlots, slots + Math.Min(slots, MaxArrayGap)))
-        {
-            // From its last slot on, the array also grows over the following indexes that the other part has.
-            var last = index;
-            while (last >= slots && !table[last + 1].IsNil())
-                last++;
-            budget.Spend(16L * (last - index));
-            // The move has a list with room for all fields.
-            budget.Reserve(last <= slots ? 0 : (long)BitOperations.RoundUpToPowerOf2((uint)last) * SlotBytes
-                + (long)BitOperations.RoundUpToPowerOf2((uint)fields) * MovedBytes);
-        }
-        else
-        {
-            var isFull = fields >= Math.Max(SmallCount, capacity) && BitOperations.IsPow2(fields);
-            budget.Reserve(isFull && !table.TryGetValue(key, out _) ? 2L * fields * FieldBytes : 0);
-        }
-    }
-
     /// <summary>Assigns a value without metamethods.</summary>
+    /// <remarks>The table's indexer moves other keys, which misleads a traversal. So it gets no key that has a slot, even a cleared one.</remarks>
+    /// <param name="capacity">The number of fields for which the table was created, if known.</param>
     public static void Set(this ScriptRun run, LuaTable table, LuaValue key, LuaValue value, int capacity = 0)
     {
         if (key.IsNil() || (key.Type == LuaValueType.Number && double.IsNaN(key.Read<double>())))
             throw run.Error(key.IsNil() ? "table index is nil" : "table index is NaN");
-        run.Budget.ReserveGrowth(table, key, capacity);
         run.Budget.Spend(16);
+        ref var slot = ref LuaInternals.SlotOf(table, key);
+        if (!Unsafe.IsNullRef(ref slot))
+        {
+            slot = value;
+            return;
+        }
+
+        var slots = table.GetArraySpan().Length;
+        run.Budget.Reserve(GrowthBytes(run.Budget, table, key, capacity));
         table[key] = value;
+
+        // An array that has grown also takes the key behind its end. Otherwise a sequence would continue in the hash part for good.
+        while (table.GetArraySpan().Length > slots)
+        {
+            slots = table.GetArraySpan().Length;
+            if (Unsafe.IsNullRef(ref LuaInternals.SlotOf(table, slots + 1)))
+                return;
+            run.Budget.Reserve(GrowthBytes(run.Budget, table, slots + 1, capacity));
+            table[slots + 1] = table[slots + 1];
+        }
     }
 
     public static LuaTable NewTable(this ScriptBudget budget, int slots, int fields)
@@ -119,5 +116,21 @@ internal static class LuaValues
         budget.Reserve(text.Length);
         budget.Spend(text.Length);
         return Encoding.Latin1.GetBytes(text);
+    }
+
+    // Both parts of a table double when they are full.
+    private static long GrowthBytes(ScriptBudget budget, LuaTable table, LuaValue key, int capacity)
+    {
+        const int MinSlots = 8, MaxArrayGap = 4096, SmallCount = 256, MovedBytes = 32;
+        var (index, slots, fields) = (key.AsIndex(), table.GetArraySpan().Length, LuaInternals.UsedFields(table));
+        if (index == 0 || index > Math.Max(MinSlots, slots + Math.Min(slots, MaxArrayGap)))
+            return fields >= Math.Max(SmallCount, capacity) && BitOperations.IsPow2(fields) ? 2L * fields * FieldBytes : 0;
+
+        // The array also grows over the following indexes that the other part has. Their move has a list with room for all fields.
+        var last = index;
+        while (!table[last + 1].IsNil())
+            last++;
+        budget.Spend(16L * (last - index));
+        return (long)BitOperations.RoundUpToPowerOf2((uint)last) * SlotBytes + (long)BitOperations.RoundUpToPowerOf2((uint)fields) * MovedBytes;
     }
 }

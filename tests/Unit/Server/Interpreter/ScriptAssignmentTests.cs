@@ -2,7 +2,7 @@ using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Interpreter;
 
-/// <summary>When an assignment reads its tables and keys. The replies were recorded from Redis 7.0.</summary>
+/// <summary>When an assignment reads its tables and keys, and what it does to a traversal. The replies were recorded from Redis 7.0.</summary>
 public sealed class ScriptAssignmentTests
 {
     [Fact]
@@ -73,6 +73,36 @@ public sealed class ScriptAssignmentTests
         t = old
         return {old.x, read()}
         """, "*2|:1|:5");
+
+    [Theory]
+    [InlineData("t[k] = v + 10")]
+    [InlineData("rawset(t, k, v + 10)")]
+    [InlineData("setmetatable({}, {__newindex = t})[k] = v + 10")]
+    [InlineData("t[k] = nil t[k] = v + 10")]
+    [InlineData("rawset(t, k, nil) rawset(t, k, v + 10)")]
+    [InlineData("setmetatable(t, {})[k] = nil t[k] = v + 10")]
+    public Task A_traversal_that_changes_each_field_visits_it_once(string change) => ScriptAssert.ReplyAsync($$"""
+        local wrong = 0
+        for _, ids in ipairs({ {100, 30, 20, 7, 10}, {10, 9, 1, 8}, {40, 18, 17, 12, 3, 16} }) do
+          local t = {}
+          for _, id in ipairs(ids) do t[id] = 100 end
+          for k, v in pairs(t) do {{change}} end
+          for _, id in ipairs(ids) do wrong = wrong + (t[id] == 110 and 0 or 1) end
+        end
+        return wrong
+        """, ":0");
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("for i = 9, 20 do t[i] = nil end")]
+    public Task A_sequence_that_began_with_its_end_is_visited_in_order(string between) => ScriptAssert.ReplyAsync($$"""
+        local t, keys = {}, {}
+        for i = 20, 9, -1 do t[i] = i end
+        {{between}}
+        for i = 1, 20 do t[i] = i end
+        for k in pairs(t) do keys[#keys + 1] = k == #keys + 1 and k or nil end
+        return #keys
+        """, ":20");
 
     [Fact]
     public Task A_variable_named_ENV_does_not_hide_the_globals() => ScriptAssert.ReplyAsync("""

@@ -20,7 +20,7 @@ internal sealed partial class ProgramGenerator
     private string Statement()
     {
         _scope.Current.Cost += _scope.Current.Rounds;
-        return _random.Next(_depth < MaxDepth ? 30 : 16) switch
+        return _random.Next(_depth < MaxDepth ? 31 : 16) switch
         {
             < 3 => $"out({List()})",
             < 5 => Local(Of(Assignable)),
@@ -40,6 +40,7 @@ internal sealed partial class ProgramGenerator
             < 26 => NamedFunction(),
             26 => ProtectedCall(),
             27 => Recursion(),
+            28 => ChangingTraversal(),
             _ => Object(),
         };
     }
@@ -119,6 +120,25 @@ internal sealed partial class ProgramGenerator
             return Lines($"for {head} do", Rounds(Block), "end");
         }
     });
+
+    /// <summary>Changes and clears the fields of a table with scattered integer keys while it visits them, in ways that suit any order.</summary>
+    private string ChangingTraversal()
+    {
+        var (t, highest) = (_scope.Create(Kinds.Table).Name, Of(12, 40, 120));
+        var changes = Many(1, 3, () => Of("v + 1", "v * 2", "nil", "k ~= 8 and v or nil")).Select(value => Of(
+            $"{t}[k] = {value}",
+            $"rawset({t}, k, {value})",
+            $"setmetatable({{}}, {{__newindex = {t}}})[k] = {value}",
+            $"pcall(function() {t}[k] = {value} end)")).ToArray();
+
+        // Redis' garbage collector can remove the entry of a cleared string, which a later change would add as a new key.
+        string[] odd = changes.Length == 1 ? ["'a'", "'b'", "0"] : ["0", "2.5", "-3"];
+        var keys = string.Join(", ", Many(1, 30, () => OneIn(12) ? Of(odd) : $"{_random.Next(1, highest)}"));
+        var body = $"visits = visits + 1 {string.Join("; ", changes)}";
+        var loop = OneIn(3) ? $"table.foreach({t}, function(k, v) {body} end)" : $"for k, v in {Of($"pairs({t})", $"next, {t}")} do {body} end";
+        return Lines("do", $"  local {t}, visits = {Of("{}", "{1, 2, 3}", "setmetatable({}, {})")}, 0",
+            $"  for _, k in ipairs({{{keys}}}) do {t}[k] = 100 end", $"  {loop}", $"  out(visits, {t})", "end");
+    }
 
     private string Iterator()
     {
