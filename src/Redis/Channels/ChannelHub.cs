@@ -127,7 +127,7 @@ internal sealed partial class ChannelHub(
     }
 
     /// <summary>Sends a message to all subscribers of a tenant's channel, on all nodes.</summary>
-    /// <param name="place">Null if the connection has run no script that publishes. Only nodes of feature level 6 can read a place.</param>
+    /// <param name="place">Null if no message of the connection has had a number. Only nodes of feature level 6 can read a place.</param>
     public Publication Publish(string tenant, ReadOnlySpan<byte> channel, ReadOnlySpan<byte> payload, MessagePlace? place = null)
     {
         var (name, start) = (Encoding.ASCII.GetBytes(tenant), place is null ? 0 : MessagePlace.Size);
@@ -201,7 +201,10 @@ internal sealed partial class ChannelHub(
         if (length < 0 || length > rest.Length)
             return 0;
         var channel = rest[..length];
-        return isHeld || TryQueue(tenant, channel, rest[length..]) ? CountSubscribers(tenant, channel) : Deliver(tenant, channel, rest[length..]);
+        if (!isHeld && !TryQueue(tenant, channel, rest[length..]))
+            return Deliver(tenant, channel, rest[length..]);
+        lock (_gate)
+            return _tenants.TryGetValue(tenant, out var channels) ? channels.CountReceivers(channel) : 0;
     }
 
     /// <summary>True if comparing a channel name of this length with all patterns may take long.</summary>

@@ -1,7 +1,7 @@
 namespace RaftKv.Redis.Channels;
 
 /// <summary>
-/// Holds a script's message until those of the earlier commits are delivered, which other nodes may have published. The later messages of its
+/// Holds a commit's message until those of the earlier commits are delivered, which other nodes may have published. The later messages of its
 /// connection wait behind it. A missing message is given up after half a second, because its node may have died. Thread-safe.
 /// </summary>
 /// <remarks>Invariant: every message is delivered once, and those of a sender in their order (MessageOrderTests).</remarks>

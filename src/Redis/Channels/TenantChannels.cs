@@ -52,6 +52,15 @@ internal sealed class TenantChannels(Func<ReadOnlySpan<byte>, bool, bool> getsEv
     public int Count(ReadOnlySpan<byte> channel) =>
         _channels.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(channel, out var subscribers) ? subscribers.Count : 0;
 
+    /// <summary>Also counts the subscribers of matching patterns, unless that <see cref="IsSlow"/>.</summary>
+    public int CountReceivers(ReadOnlySpan<byte> channel)
+    {
+        var count = Count(channel);
+        foreach (var pattern in IsSlow(channel.Length) ? [] : Patterns)
+            count += pattern.Pattern.Matches(channel) ? pattern.Subscribers.Count : 0;
+        return count;
+    }
+
     /// <summary>Returns the channels or the patterns with subscribers, in byte order from a name on.</summary>
     public IEnumerable<byte[]> ListFrom(byte[] first, bool isPattern)
     {

@@ -1,4 +1,5 @@
 using System.IO.Pipelines;
+using RaftKv.Consensus.Groups;
 using RaftKv.Engine;
 using RaftKv.Engine.Sockets;
 using RaftKv.Redis.Commands;
@@ -87,7 +88,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
 
     // True while a pause has yet to call OnResume.
     private bool _awaitsResume;
-    private bool _hasFailed;
+    private bool _hasFailed, _dropsDeferred;
     private long _runStartedAt;
     private int _runs;
     private int _executed;
@@ -291,14 +292,20 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
     {
         while (_pending.First is { Stage: OperationStage.Done } operation)
         {
+            // The messages of later commits wait for these, so these do not wait for the client.
+            if (ExecReplies.HasMessages(operation))
+            {
+                if (TryDeferToPool(operation, isPoolThread))
+                    return;
+                operation.ExecReplies.PublishOnce(_client.Session, operation);
+            }
+
             if (_output.IsBroken)
             {
-                // A later script that is still in its lane would become the first operation, and run without this one.
-                if (operation is { IsDeferred: true, Plan.Steps: ScriptedCommand } && !_pending.AreAllDone)
-                    return;
-                if (ExecReplies.MessagesOf(operation).Length > 0 && TryDeferToPool(operation, isPoolThread))
-                    return;
                 _results.CancelWait();
+                // A later command could be repeated meanwhile, and so would run without this one.
+                if (operation.IsDeferred && (!_pending.AreAllDone || TryRepeatWithoutClient(operation)))
+                    return;
                 // The client is gone, and a flush in progress may never end. The results must not wait for it.
                 _executor.DropResult(operation);
                 continue;
@@ -318,6 +325,20 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
             if (_output.UnflushedBytes > _server.Context.Limits.OutputHighWater)
                 _output.Flush();
         }
+    }
+
+    /// <summary>
+    /// Repeats the deferred writes of a client that has left without waiting, because a neighbour may be the only reason that they have not run.
+    /// That ends for good at the first write that <see cref="RespOperation.NeedsClient"/>.
+    /// </summary>
+    private bool TryRepeatWithoutClient(RespOperation first)
+    {
+        if (first is { Kind: OperationKind.Read, Plan.Steps: null })
+            return false;
+        _dropsDeferred |= _client.IsEvicted || _hasFailed || first.NeedsClient;
+        if (!_dropsDeferred)
+            _pending.ResubmitDeferred(hasClient: false);
+        return !_dropsDeferred;
     }
 
     /// <summary>Submits the deferred operations again if the result of the first one has room.</summary>

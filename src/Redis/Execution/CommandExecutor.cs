@@ -208,15 +208,11 @@ internal sealed class CommandExecutor(ServerContext context, CommandIndex comman
         return answered;
     }
 
-    /// <summary>
-    /// Removes the first operation, which has completed, without a reply: the client is gone. An EXEC still publishes its messages.
-    /// </summary>
+    /// <summary>Removes the first operation, which has completed, without a reply: the client is gone.</summary>
     public void DropResult(RespOperation operation)
     {
         session.Blocked?.Leave();
         (operation.Plan.Steps as ScriptedCommand)?.Finish(session);
-        foreach (var message in ExecReplies.MessagesOf(operation))
-            message.PublishOnce(session);
         if (operation.AuditAction is { } action)
         {
             const string Result = "the client disconnected before the end";

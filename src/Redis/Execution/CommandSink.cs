@@ -105,8 +105,20 @@ internal sealed class CommandSink : IDisposable
         foreach (var (start, length, _) in _conditions)
             isOnePartition &= keys.TryAdd(_conditionKeys.Span.Slice(start, length));
         for (var i = 0; i < Count && isOnePartition; i++)
-            isOnePartition = TryAddKeys(_target.Span[_starts[i]..(i + 1 < Count ? _starts[i + 1] : Length)], ref keys);
+            isOnePartition = TryAddKeys(CommandAt(i), ref keys);
         return isOnePartition;
+    }
+
+    /// <summary>Appends the command for <see cref="MessageNumbers"/>, unless no command writes a key.</summary>
+    public void NumberMessages(int messages)
+    {
+        for (var i = 0; i < Count; i++)
+        {
+            if (MessageNumbers.Encode(messages, CommandAt(i)) is not { } numbering)
+                continue;
+            BeginCommand().Write(numbering);
+            return;
+        }
     }
 
     /// <summary>Finishes the encoding. True if the result is a batch.</summary>
@@ -122,9 +134,8 @@ internal sealed class CommandSink : IDisposable
             batch.AddCondition(_conditionKeys.Span.Slice(start, length), revision);
         for (var (i, next) = (0, 0); i < _starts.Count; i++)
         {
-            var end = i + 1 < _starts.Count ? _starts[i + 1] : _target.Length;
             next += next < _required.Count && i >= _required[next].To ? 1 : 0;
-            batch.Add(_target.Span[_starts[i]..end], isRequired: next < _required.Count && i >= _required[next].From);
+            batch.Add(CommandAt(i), isRequired: next < _required.Count && i >= _required[next].From);
         }
         _target.Swap(_scratch);
         // Batches are rare and large. An idle connection does not keep their buffers.
@@ -146,4 +157,6 @@ internal sealed class CommandSink : IDisposable
         _conditionKeys.Dispose();
         _scratch.Dispose();
     }
+
+    private ReadOnlySpan<byte> CommandAt(int index) => _target.Span[_starts[index]..(index + 1 < Count ? _starts[index + 1] : Length)];
 }

@@ -68,19 +68,33 @@ internal sealed class ExecReplies
     public long Bytes =>
         _localBytes.Capacity + ((long)Unsafe.SizeOf<ArgumentRange>() * _localRanges.Capacity) + ((long)Unsafe.SizeOf<Answer>() * _answers.Capacity);
 
-    /// <summary>Returns the messages of a completed operation if it is an EXEC that has taken effect; otherwise none.</summary>
-    public static QueuedMessage[] MessagesOf(RespOperation operation)
-    {
-        if (!operation.IsExec)
-            return [];
+    public int MessageCount { get; private set; }
+
+    /// <summary>True if a completed operation is an EXEC with messages that has taken effect.</summary>
+    public static bool HasMessages(RespOperation operation) =>
+        operation.IsExec && operation.ExecReplies.MessageCount > 0
         // An operation that was never submitted has the status of its last use, and no result.
-        var hasTakenEffect = operation.Plan.IsLocal || (operation.Status == OperationStatus.Completed && operation.Result.Length > 0
-            && new CommandResult(operation.Result.Span).Status == ResultStatus.Ok);
-        return hasTakenEffect ? [.. operation.ExecReplies._answers.SelectMany(static a => a.Plan.Messages ?? [])] : [];
+        && (operation.Plan.IsLocal || operation is { Status: OperationStatus.Completed, Result.Span: [(byte)ResultStatus.Ok, ..] });
+
+    /// <summary>Publishes the messages at the first call. Returns the last question that other nodes have yet to answer, or null.</summary>
+    public NodeQuestion? PublishOnce(RespSession session, RespOperation operation)
+    {
+        if (MessageCount == 0)
+            return null;
+        // Nodes answer in order, so the last question usually ends last.
+        NodeQuestion? last = null;
+        var numbers = MessageNumbers.Of(operation);
+        foreach (var message in _answers.SelectMany(static a => a.Plan.Messages ?? []))
+            last = message.PublishOnce(session, numbers.Take(session)).OpenQuestion ?? last;
+        return last;
     }
 
     /// <summary>Adds a command that was encoded as a range of the batch's commands.</summary>
-    public void Add(in ReplyPlan plan, int first, int commands) => _answers.Add(new Answer(plan) { First = first, Commands = commands });
+    public void Add(in ReplyPlan plan, int first, int commands)
+    {
+        _answers.Add(new Answer(plan) { First = first, Commands = commands });
+        MessageCount += plan.Messages?.Length ?? 0;
+    }
 
     /// <summary>Returns <see cref="ReplyPlan.WorkBytes"/> of the EXEC. Its whole result may belong to the most costly command.</summary>
     public Func<long, long>? CombineWorkBytes()
@@ -109,7 +123,7 @@ internal sealed class ExecReplies
         Clear(_localRanges, kept);
         Clear(Routers, kept);
         Router = null;
-        _removedCount = 0;
+        _removedCount = MessageCount = 0;
     }
 
     private static void Clear<T>(List<T> items, int keptCapacity)
@@ -193,11 +207,7 @@ internal sealed class ExecReplies
     /// <summary>Publishes the messages, and writes the replies when the other nodes have counted their subscribers.</summary>
     private bool TryWriteList(RespSession session, RespOperation operation, ref ResultCursor results)
     {
-        // Nodes answer in order, so the last question usually ends last.
-        NodeQuestion? last = null;
-        foreach (var answer in _answers)
-            last = answer.Plan.Messages?[0].PublishOnce(session).OpenQuestion ?? last;
-        if (operation.WaitsFor(last))
+        if (operation.WaitsFor(PublishOnce(session, operation)))
             return false;
         WriteList(session, operation, ref results);
         // EXEC counted as executed when it was submitted. CLIENT REPLY SKIP in the queue applies to the command

@@ -296,6 +296,8 @@ internal sealed class MultiExec : IDisposable
             replies.WriteList(session, null!, ref none);
             return false;
         }
+        if (replies.MessageCount > 0 && isOnePartition && MessageNumbers.AreSupported(session.Server.Executor))
+            sink.NumberMessages(replies.MessageCount);
         sink.Complete();
         plan = new ReplyPlan
         {

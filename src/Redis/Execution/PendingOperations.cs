@@ -315,7 +315,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     /// Submits deferred operations again when none is in flight. Of those with results of unknown length, these are about twice as many as were
     /// answered since the last time. The first one is always allowed, because later results cannot be written before it.
     /// </summary>
-    public void ResubmitDeferred()
+    public void ResubmitDeferred(bool hasClient = true)
     {
         _defers = false;
         _hasDeferred = false;
@@ -331,7 +331,8 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
                 {
                     Order.Begin(operation);
                 }
-                else if ((_prepared >= most && HasUnknownLength(operation)) || !Order.TryJoin(operation, previous: null))
+                else if ((_prepared >= most && HasUnknownLength(operation)) || (!hasClient && operation.NeedsClient)
+                    || !Order.TryJoin(operation, previous: null))
                 {
                     _hasDeferred = true;
                     return;

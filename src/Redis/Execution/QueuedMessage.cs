@@ -14,11 +14,11 @@ internal sealed class QueuedMessage(byte[] channel, byte[] payload, Subscription
         session.Server.Channels.Publish(ChannelHub.ScopeOf(session.ChannelScope, kind), channel, payload, place);
 
     /// <summary>Publishes the message at the first call.</summary>
-    public Publication PublishOnce(RespSession session)
+    public Publication PublishOnce(RespSession session, MessagePlace? place = null)
     {
         if (_publication is null)
             session.CountBytes(payload.Length);
-        return _publication ??= session.Publish(channel, payload, kind);
+        return _publication ??= session.Publish(channel, payload, kind, place);
     }
 
     /// <summary>Returns the number of this node's subscribers to the channel's name.</summary>

@@ -109,6 +109,9 @@ internal sealed class RespOperation(PendingOperations pending) : Operation
     /// <summary>True if the operation is done without a result, and has to be submitted when it is the first.</summary>
     public bool IsDeferred => IsHeldBack || Status == OperationStatus.Deferred;
 
+    /// <summary>True for a deferred operation that has further steps, or a long result, which may be the only copy of its data.</summary>
+    public bool NeedsClient => Plan.Steps is not null || NeededBytes > 0 || LackedBytes > 0;
+
     /// <summary>True if the next command is one that the node has answered itself.</summary>
     public bool PrecedesLocalCommand { get; set; }
 

@@ -1,7 +1,9 @@
 using System.Net;
+using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Consensus.Tenants;
 using RaftKv.Engine.State;
+using RaftKv.Engine.State.Transactions;
 using RaftKv.Hosting.Audit;
 using RaftKv.Hosting.Ports;
 using RaftKv.Hosting.Requests;
@@ -37,6 +39,9 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
 
     // End of the latest wait for a feature level.
     private long _levelDeadline = long.MinValue;
+
+    // See MessagePlace.Sender; 0 until a message of the connection has a number.
+    private ulong _sender;
 
     // Routers of the tenant's databases that the client has used.
     private IKeyRouter?[] _databases = [server.Keys];
@@ -162,9 +167,6 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     /// channels.
     /// </summary>
     public string ChannelScope { get; private set; } = DefaultChannels;
-
-    /// <summary>See <see cref="MessagePlace.Sender"/>; 0 until a message of the connection's scripts has a number.</summary>
-    public ulong Sender { get; set; }
 
     public int Database { get; private set; }
 
@@ -402,10 +404,18 @@ internal sealed class RespSession(ServerContext server, IClients clients, long i
     public AuditAction? BeginAudit(string command) => Grant is { IsAdministrator: true } grant
         ? server.Administration.Trail?.Begin(grant.Name, RemoteAddress, command.Split(' ')[0], $"{command} of tenant {Tenant}") : null;
 
-    public Publication Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> payload, SubscriptionKind kind)
+    /// <summary>Returns the place of the next message; null as long as no message of the connection has had a number.</summary>
+    public MessagePlace? PlaceOfMessage(ulong source = 0, long number = 0)
     {
-        var scope = ChannelHub.ScopeOf(ChannelScope, kind);
-        var publication = server.Channels.Publish(scope, channel, payload, Sender == 0 ? null : new MessagePlace(Sender));
+        if (number != 0 && _sender == 0)
+            _sender = HeldKey.HashOf((uint)id, Encoding.UTF8.GetBytes(server.NodeName)) | 1;
+        return _sender == 0 ? null : new MessagePlace(_sender, source, number);
+    }
+
+    /// <param name="place">Null for a message that belongs to no commit.</param>
+    public Publication Publish(ReadOnlySpan<byte> channel, ReadOnlySpan<byte> payload, SubscriptionKind kind, MessagePlace? place = null)
+    {
+        var publication = server.Channels.Publish(ChannelHub.ScopeOf(ChannelScope, kind), channel, payload, place ?? PlaceOfMessage());
         PauseAfterMessage(payload.Length);
         return publication;
     }

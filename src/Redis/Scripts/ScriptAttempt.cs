@@ -117,7 +117,7 @@ internal sealed class ScriptAttempt : IDisposable
             _calls.Add(check);
         }
 
-        var isAdded = _commit.TryAdd(_calls, Keys.EndJob(), _server.Executor.FeatureLevel >= ExpectedCommand.OrderLevel ? messages : 0);
+        var isAdded = _commit.TryAdd(_calls, Keys.EndJob(), MessageNumbers.AreSupported(_server.Executor) ? messages : 0);
         _calls.Clear();
         return isAdded;
     }

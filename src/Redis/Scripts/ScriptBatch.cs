@@ -21,19 +21,19 @@ internal sealed class ScriptBatch(ScriptCommit commit, int firstJob) : Operation
     public List<ScriptCall> Calls { get; } = [];
 
     /// <summary>Number of the messages that need numbers.</summary>
-    public uint Messages { get; private set; }
+    public int Messages { get; private set; }
 
     /// <summary>Valid after <see cref="End"/>.</summary>
     public CommitOutcome Outcome { get; private set; }
 
-    /// <summary>After a success: the number of the first message of its jobs; 0 if they have no numbers.</summary>
-    public long FirstMessage { get; private set; }
+    /// <summary>Valid after <see cref="End"/>.</summary>
+    public MessageNumbers Numbers { get; private set; }
 
     /// <summary>Adds the calls of a job, without the reads that the batch already checks.</summary>
     public void Add(List<ScriptCall> calls, int messages)
     {
         JobCount++;
-        Messages += (uint)messages;
+        Messages += messages;
         foreach (var call in calls)
         {
             var original = call.Original ?? call;
@@ -69,14 +69,7 @@ internal sealed class ScriptBatch(ScriptCommit commit, int firstJob) : Operation
     public void End()
     {
         Outcome = ReadOutcome();
-        if (Outcome == default && !IsTransaction && Calls is [.., var last] && CommandEnvelope.Kind(last.Command) == CommandKind.NumberMessages)
-        {
-            var results = new CommandResult(Result.Span).Batch;
-            for (var i = 0; i < Calls.Count; i++)
-                results.MoveNext();
-            FirstMessage = results.Current.Number;
-        }
-
+        Numbers = Messages > 0 && Outcome == default ? MessageNumbers.Of(this) : default;
         Command.Dispose();
         Result.Dispose();
     }

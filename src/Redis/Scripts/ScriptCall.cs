@@ -67,14 +67,7 @@ internal sealed class ScriptCall(int job, byte[] command, int database, RequestK
         && (address.HaveSingleHash ? keys.TryAdd(address.Hash!.Value) : HasKeys ? CommandSink.TryAddKeys(Command, ref keys) : keys.TryAddAll());
 
     /// <summary>Returns the call that numbers messages in the partition of this write.</summary>
-    public ScriptCall NumberMessages(uint count)
-    {
-        var keys = Keys.GetEnumerator();
-        keys.MoveNext();
-        using var encoded = new PooledBuffer();
-        NumberMessagesCommand.Encode(encoded, count, keys.Current);
-        return new ScriptCall(job, encoded.Span.ToArray(), database, address);
-    }
+    public ScriptCall NumberMessages(int count) => new(job, MessageNumbers.Encode(count, Command)!, database, address);
 
     public bool TryReadScan(out ScanCommand scan)
     {

@@ -2,8 +2,6 @@ using System.Runtime.ExceptionServices;
 using System.Text;
 using RaftKv.Consensus.Groups;
 using RaftKv.Engine.Buffers;
-using RaftKv.Engine.State.Transactions;
-using RaftKv.Redis.Channels;
 using RaftKv.Redis.Execution;
 using RaftKv.Redis.Protocol;
 
@@ -118,16 +116,10 @@ internal sealed class ScriptJob(RespSession caller, ScriptStep[] steps, WatchedR
     }
 
     /// <summary>Publishes the messages of the committed run at once: later commits wait for them, so they must not wait for a slow client.</summary>
-    /// <param name="number">The number of the first message, which is advanced; 0 if they have none.</param>
-    public void Publish(PartitionRoute route, ref long number)
+    public void Publish(ref MessageNumbers numbers)
     {
-        if (number != 0 && _messages.Count > 0 && Session.Sender == 0)
-            Session.Sender = HeldKey.HashOf((uint)Session.Id, Encoding.UTF8.GetBytes(Session.Server.NodeName)) | 1;
         foreach (var message in _messages)
-        {
-            var place = new MessagePlace(Session.Sender, ((ulong)route.Group << 32) | route.Partition, number == 0 ? 0 : number++);
-            message.Publish(Session, Session.Sender == 0 ? null : place);
-        }
+            message.Publish(Session, numbers.Take(Session));
     }
 
     /// <summary>False if the reply and the messages have no room, or an earlier job of the client is deferred.</summary>

@@ -7,6 +7,7 @@ using RaftKv.Engine.State;
 using RaftKv.Hosting;
 using RaftKv.Hosting.Requests;
 using RaftKv.Hosting.Transactions;
+using RaftKv.Redis.Execution;
 
 namespace RaftKv.Redis.Scripts;
 
@@ -270,7 +271,7 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
         var busyRounds = Math.Max(0, _running[0].Client.BusyRounds - 1);
         foreach (var batch in batches)
         {
-            var (outcome, message) = (batch.Outcome, batch.FirstMessage);
+            var (outcome, numbers) = (batch.Outcome, batch.Numbers);
             if (outcome.IsDeferred || outcome.Mispredicted is not null || (outcome.IsRefused && _running.Count > 1))
             {
                 KeepWaiting(batch.FirstJob, outcome);
@@ -286,17 +287,16 @@ internal sealed class ScriptLane(ScriptService service, string scope, PartitionR
                 else if (outcome.Error is { } error)
                     job.ReplaceReply().Error(error);
                 else
-                    OnCommitted(job, batch, busyRounds, ref message);
+                    OnCommitted(job, busyRounds, ref numbers);
             }
         }
 
         _sharedJobs = Math.Min(2 * _sharedJobs, MaxSharedJobs);
     }
 
-    /// <param name="message">The number of the job's first message, and then of the next job's; 0 if they have none.</param>
-    private void OnCommitted(ScriptJob job, ScriptBatch batch, int busyRounds, ref long message)
+    private void OnCommitted(ScriptJob job, int busyRounds, ref MessageNumbers numbers)
     {
-        job.Publish(batch.Route, ref message);
+        job.Publish(ref numbers);
         job.Client.Deadline = service.Server.Executor.Now + service.Server.RequestTimeoutNanoseconds;
         job.Client.BusyRounds = Math.Min(job.Client.BusyRounds, busyRounds);
     }

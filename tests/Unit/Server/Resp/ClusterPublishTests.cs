@@ -1,3 +1,4 @@
+using System.Text;
 using RaftKv.Tests.Harness;
 using Xunit;
 
@@ -87,6 +88,21 @@ public sealed class ClusterPublishTests : IDisposable
         nodes.Run();
         Assert.Equal(string.Concat(Enumerable.Repeat(Message("1"), messages)), listener.Received());
         Assert.True(speaker.IsClosed);
+    }
+
+    [Fact]
+    public void A_transaction_publishes_while_its_client_does_not_read()
+    {
+        using var nodes = new RespNodes(MemoryExecutorMode.Manual);
+        var (speaker, listener) = (nodes[0].Connect(outputPause: 1000), nodes[0].Connect());
+        listener.Do("SUBSCRIBE", "news");
+        speaker.Write(Encoding.ASCII.GetBytes($"ECHO {new string('x', 2000)}\r\nMULTI\r\nSET k v\r\nPUBLISH news 1\r\nEXEC\r\n"));
+        nodes[0].Executor.Turn();
+        Assert.Equal(Message("1"), listener.Received());
+        var replies = speaker.Received();
+        nodes.Run();
+        Assert.EndsWith("*2\r\n+OK\r\n:1\r\n", replies + speaker.Received(), StringComparison.Ordinal);
+        Assert.Equal("", listener.Received());
     }
 
     [Fact]

@@ -30,18 +30,24 @@ public sealed partial class ScriptTests
         Assert.Equal($":{now + expected} :1", await RunAsync("LLEN k"));
     }
 
-    [Fact]
-    public async Task A_script_s_message_waits_for_that_of_an_earlier_commit_and_holds_up_its_connection_s_next_one()
+    [Theory]
+    [InlineData("EVAL \"redis.call('INCR', 'k') redis.call('PUBLISH', 'news', 'second') return 1\" 0", ":1")]
+    [InlineData("MULTI\r\nGET k\r\nINCR k\r\nPUBLISH news second\r\nEXEC", ":2")]
+    [InlineData("MULTI\r\nMSET k 1 lock 2\r\nPUBLISH other x\r\nPUBLISH news second\r\nEXEC", ":2")]
+    public async Task A_commit_s_message_waits_for_that_of_an_earlier_one_and_holds_up_its_connection_s_next_one(string commit, string lastReply)
     {
         using var fixture = new RespFixture(channels: new ChannelHub(static _ => { }) { Clock = new StoppedClock() });
         fixture.Executor.FeatureLevel = FeatureLevel.Current;
         var (subscriber, client) = (fixture.Connect(), fixture.Connect());
         subscriber.Do("SUBSCRIBE", "news");
+        fixture.Connect().Do("PSUBSCRIBE", "n*");
+        client.Do("LOCK.ACQUIRE", "lock", "me", "60000");
         var numbering = new RespFixture.Request { Kind = OperationKind.Write, Route = DefaultRoute };
         NumberMessagesCommand.Encode(numbering.Command, 1, "k"u8);
         fixture.Executor.Submit(numbering);
-        await client.DoAsync("EVAL", "redis.call('INCR', 'k') redis.call('PUBLISH', 'news', 'second') return 1", "0");
-        Assert.Equal(":1\r\n", await client.DoAsync("PUBLISH", "news", "third"));
+        var replies = client.Send($"{commit}\r\nPUBLISH news third\r\nECHO end\r\n");
+        await Wait.UntilAsync(() => (replies += client.Received()).EndsWith("end\r\n", StringComparison.Ordinal));
+        Assert.EndsWith($"{lastReply}\r\n:2\r\n$3\r\nend\r\n", replies, StringComparison.Ordinal);
         Assert.Equal("", subscriber.Received());
         fixture.Server.Context.Channels.Publish("default:0", "news"u8, "first"u8, new MessagePlace(2, 1UL << 32, 1));
         var received = "";
