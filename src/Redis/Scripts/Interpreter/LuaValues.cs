@@ -14,6 +14,10 @@ internal static class LuaValues
     public const int MaxPrintable = 1024;
 
     private const int FieldBytes = 60;
+
+    /// <summary>An array with more slots for each field of the hash part does not grow for these fields, because it would be mostly empty.</summary>
+    private const int MaxSlotsForField = 16;
+
     private static readonly string[] SingleBytes = [.. Enumerable.Range(0, 256).Select(code => ((char)code).ToString())];
 
     public static bool IsNil(this LuaValue value) => value.Type == LuaValueType.Nil;
@@ -84,7 +88,7 @@ internal static class LuaValues
         while (table.GetArraySpan().Length > slots)
         {
             slots = table.GetArraySpan().Length;
-            if (Unsafe.IsNullRef(ref LuaInternals.SlotOf(table, slots + 1)))
+            if (slots / MaxSlotsForField > LuaInternals.UsedFields(table) || Unsafe.IsNullRef(ref LuaInternals.SlotOf(table, slots + 1)))
                 return;
             run.Budget.Reserve(GrowthBytes(run.Budget, table, slots + 1, capacity));
             table[slots + 1] = table[slots + 1];

@@ -105,6 +105,10 @@ public sealed class ScriptAssignmentTests
         """, ":20");
 
     [Fact]
+    public Task A_few_scattered_keys_do_not_make_the_array_huge() =>
+        ScriptAssert.ReplyAsync("local t = {} for i = 3, 22 do t[2 ^ i + 1] = i end t[1] = 1 return t[2 ^ 22 + 1]", ":22");
+
+    [Fact]
     public Task A_variable_named_ENV_does_not_hide_the_globals() => ScriptAssert.ReplyAsync("""
         local _ENV, _ENV_ = {type = 1}, 2
         local t = {_ENV = 3}
