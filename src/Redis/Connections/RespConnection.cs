@@ -102,11 +102,11 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
         _pump = pump;
         _client = client;
         _input = new CommandInput(transport.Input, context.Limits, client, context.Clock, () => SignalAndRun(Signals.Received));
-        _results = new ResultLimits(context.Memory.Replies, OnOperationsCompleted);
+        _output = new ReplyOutput(transport.Output, session, context.Logger, OnFlushed);
+        _results = new ResultLimits(context.Memory.Replies, OnOperationsCompleted) { HasClient = () => !_output.IsBroken };
         _pending = new PendingOperations(context.Executor, context.RequestTimeoutNanoseconds, context.Limits, _results, OnOperationsCompleted);
         _inputMemory = new InputMemory(context.Memory.Input, session, _input, _pending, OnOperationsCompleted);
         _executor = new CommandExecutor(context, CommandTable.Index, session, _pending);
-        _output = new ReplyOutput(transport.Output, session, context.Logger, OnFlushed);
         session.Channel.Connect(transport.Output);
         session.Buffers = this;
         session.Wake = OnOperationsCompleted;
@@ -303,7 +303,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
             if (_output.IsBroken)
             {
                 _results.CancelWait();
-                // A later command could be repeated meanwhile, and so would run without this one.
+                // A later script that is still in its lane would become the first operation, and run without this one.
                 if (operation.IsDeferred && (!_pending.AreAllDone || TryRepeatWithoutClient(operation)))
                     return;
                 // The client is gone, and a flush in progress may never end. The results must not wait for it.
@@ -337,7 +337,7 @@ internal sealed partial class RespConnection : IConnectionBuffers, IDisposable
             return false;
         _dropsDeferred |= _client.IsEvicted || _hasFailed || first.NeedsClient;
         if (!_dropsDeferred)
-            _pending.ResubmitDeferred(hasClient: false);
+            _pending.ResubmitDeferred();
         return !_dropsDeferred;
     }
 

@@ -177,7 +177,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     /// <summary>Submits the prepared operations in their order.</summary>
     public void Submit()
     {
-        if (_defers && _prepared == 0 && Order.AreWrites && !AreAllDone)
+        if (_defers && _prepared == 0 && Order.AreWrites && !AreAllDone && results.HasClient())
             RepeatEndedChains();
         if (_prepared == 0)
             return;
@@ -200,7 +200,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
                 }
 
                 operation.Deadline = deadline + operation.Plan.ExtraTimeout;
-                operation.WakesConnection = _prepared == 1;
+                operation.WakesConnection = _prepared == 1 || operation is { IsExec: true, ExecReplies.MessageCount: > 0 };
                 operation.Stage = OperationStage.InFlight;
                 if (operation.Plan.Steps is ScriptedCommand script)
                     script.Submit(operation, this);
@@ -315,7 +315,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
     /// Submits deferred operations again when none is in flight. Of those with results of unknown length, these are about twice as many as were
     /// answered since the last time. The first one is always allowed, because later results cannot be written before it.
     /// </summary>
-    public void ResubmitDeferred(bool hasClient = true)
+    public void ResubmitDeferred()
     {
         _defers = false;
         _hasDeferred = false;
@@ -331,7 +331,7 @@ internal sealed class PendingOperations(IOperationExecutor executor, long timeou
                 {
                     Order.Begin(operation);
                 }
-                else if ((_prepared >= most && HasUnknownLength(operation)) || (!hasClient && operation.NeedsClient)
+                else if ((_prepared >= most && HasUnknownLength(operation)) || (operation.NeedsClient && !results.HasClient())
                     || !Order.TryJoin(operation, previous: null))
                 {
                     _hasDeferred = true;

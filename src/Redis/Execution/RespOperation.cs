@@ -59,7 +59,7 @@ internal sealed class RespOperation(PendingOperations pending) : Operation
     /// <summary>True if the client requested no reply.</summary>
     public bool IsSilent { get; set; }
 
-    /// <summary>True if the completion wakes the connection. Set on the last operation of a submission.</summary>
+    /// <summary>True if the completion wakes the connection. Set on the last operation of a submission, and on an EXEC with messages.</summary>
     public bool WakesConnection { get; set; }
 
     /// <summary>True for the operation whose reply is next. Its result is always accepted.</summary>

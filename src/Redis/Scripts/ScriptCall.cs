@@ -1,5 +1,4 @@
 using RaftKv.Consensus.Groups;
-using RaftKv.Engine.Buffers;
 using RaftKv.Engine.State;
 using RaftKv.Engine.State.Commands;
 using RaftKv.Engine.State.Commands.Batches;

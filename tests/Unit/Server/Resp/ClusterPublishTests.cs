@@ -106,6 +106,20 @@ public sealed class ClusterPublishTests : IDisposable
     }
 
     [Fact]
+    public void A_transaction_publishes_while_a_later_write_of_its_pipeline_waits()
+    {
+        using var nodes = new RespNodes(MemoryExecutorMode.Manual);
+        var (speaker, listener) = (nodes[0].Connect(), nodes[0].Connect());
+        listener.Do("SUBSCRIBE", "news");
+        speaker.Send("MULTI\r\nSET k v\r\nPUBLISH news 1\r\nEXEC\r\nSET later v\r\n");
+        Assert.Equal(2, nodes[0].Executor.Waiting);
+        nodes[0].Executor.Turn(1);
+        Assert.Equal(Message("1"), listener.Received());
+        nodes[0].Executor.Turn();
+        nodes.Run();
+    }
+
+    [Fact]
     public void A_transaction_whose_client_leaves_during_the_count_publishes_once()
     {
         var (speaker, listener) = (_nodes[0].Connect(), Subscribe(1));

@@ -31,19 +31,33 @@ public sealed class DepartedClientTests : IDisposable
         Assert.Equal(values, await RunAsync(_fixture.Connect(), "GET a|GET b|GET c"));
     }
 
+    /// <summary>The first pop is in the partition of the failed command. It is cancelled, while the others learn their lengths.</summary>
     [Fact]
-    public async Task The_repetition_pops_no_long_element_of_another_partition()
+    public async Task The_repetition_pops_no_long_element_of_any_partition()
     {
         var creation = _fixture.CreateTenantAsync("shop", new() { Partitions = 4 });
         await TurnUntilAsync(() => creation.IsCompleted);
         var (other, gone, login) = (_fixture.Connect(), _fixture.Connect(), $"AUTH shop {await creation}");
-        var lists = Enumerable.Range(0, 8).Select(static i => $"jobs-{i}").ToList();
-        await RunAsync(other, string.Join('|', [login, .. lists.Select(static list => $"RPUSH {list} {new string('x', 9000)}")]));
+        await RunAsync(other, login);
         await RunAsync(gone, login);
+        string[] lists = ["{a}jobs", .. Enumerable.Range(0, 7).Select(static i => $"jobs-{i}")];
+        await RunAsync(other, string.Join('|', lists.Select(static list => $"RPUSH {list} {new string('x', 9000)}")));
         gone.Send(Lines(string.Join('|', ["SET {a}1 x", "SET {a}2 y XX", .. lists.Select(static list => $"LPOP {list}")])));
         gone.Reset();
         await TurnUntilAsync(() => gone.IsClosed);
         Assert.Equal("x :8", await RunAsync(other, $"GET {{a}}1|EXISTS {string.Join(' ', lists)}"));
+    }
+
+    [Fact]
+    public async Task A_disconnected_client_gets_no_repetition_while_an_earlier_write_still_waits()
+    {
+        var gone = _fixture.Connect();
+        gone.Send(Lines("SET held 1"));
+        gone.Send(Lines("SET a 1|SET b 1 XX"));
+        _fixture.Server.Clients.Single().Disconnect();
+        _fixture.Executor.TurnLast();
+        await TurnUntilAsync(() => gone.IsClosed);
+        Assert.Equal("1 $-1", await RunAsync(_fixture.Connect(), "GET held|GET a"));
     }
 
     private static string Lines(string commands) => commands.Replace("|", "\r\n", StringComparison.Ordinal) + "\r\n";
