@@ -42,7 +42,11 @@ internal sealed class FootprintRun(int keys, Func<string, string, int, EngineRun
         using var worker = new EngineWorker(engine, program, few, EngineWorker.UsualValueBytes, 0, cancellation);
         await StartInTurnAsync(worker, () => createRound(engine, program, few).WriteAsync(worker));
         await Task.Delay(TimeSpan.FromMinutes(1), cancellation);
-        return [($"disk of {EnginesReport.SizeText(few)} a minute after all writes, in MiB", await worker.MeasureDiskAsync())];
+        return
+        [
+            ($"disk of {EnginesReport.SizeText(few)} a minute after all writes, in MiB", await worker.MeasureDiskAsync()),
+            ("resident memory at that time, in MiB", await worker.AskAsync(EngineRow.Memory.Step)),
+        ];
     }
 
     private async Task<Figures> MeasureDeletionAsync(string engine, string program)
