@@ -40,7 +40,7 @@ public sealed class MemoryBudget(Func<long> limit, int shards)
     /// <summary>Bytes that the data may take together with a second copy of its indexes, for a limited time.</summary>
     public long CopyCeiling => Math.Max(Ceiling, HeapLimit - Math.Max(48 << 20, HeapLimit / 8));
 
-    /// <summary>The heap that the application and other nodes leave for a burst; null in a process without an application.</summary>
+    /// <summary>The heap that the application and other nodes leave for a burst; null for a server whose heap has no <see cref="HeapCut"/>.</summary>
     public FreeHeap? Heap { get; init; }
 
     /// <summary>Returns the bytes that the container has left for the pages of all stores, beside the heap with its garbage.</summary>

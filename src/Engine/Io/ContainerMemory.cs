@@ -30,6 +30,9 @@ public sealed class ContainerMemory
         }
     }
 
+    /// <summary>Gets the innermost limit, in bytes; null without one.</summary>
+    public long? Limit => _files is [var innermost, ..] ? ReadLimit(innermost.Limit) : null;
+
     /// <summary>Gets the innermost limit that counts the buffers of sockets, in bytes; null without one.</summary>
     public long? LimitWithSockets => GroupWithSockets is { } group ? ReadLimit(group.Limit) : null;
 

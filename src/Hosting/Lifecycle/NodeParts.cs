@@ -35,6 +35,7 @@ internal sealed class NodeParts
         Options = options.Copy();
         Files = files;
         Memory = ProcessMemory.For(Options);
+        Memory.FitHeap(Options, files);
         Clock = time as ClientClock ?? new ClientClock(time);
         var limits = new CommandLimits { MaxKeyBytes = Options.MaxKeyBytes, MaxValueBytes = Options.MaxValueBytes };
         Renewer = new LockRenewer(_starting);

@@ -44,8 +44,10 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
     public Func<long> CommittedHeap { get; init; } = static () => Math.Max(GC.GetGCMemoryInfo().TotalCommittedBytes, GC.GetTotalMemory(false));
 
     /// <inheritdoc cref="HeapLimit.FitInto"/>
-    public Func<long?> FitHeap { get; init; } =
-        static () => ClientSockets.OfProcess is { } container ? HeapLimit.FitInto(container.ContainerBytes) : null;
+    public Action<long, bool> LowerHeap { get; init; } = HeapLimit.FitInto;
+
+    /// <inheritdoc cref="HeapLimit.Lowered"/>
+    public Func<long?> LoweredHeap { get; init; } = static () => HeapLimit.Lowered;
 
     /// <inheritdoc cref="NativeHeap.TryTrim"/>
     public Func<bool> TrimNativeHeap { get; init; } = NativeHeap.TryTrim;
@@ -89,6 +91,14 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
         return Math.Max(options.StoreMemoryBytes, MemoryBudget.MaxPageBytes(Math.Min(grown, Math.Min(available, 1L << 40)), shards));
     }
 
+    /// <summary>Fits the heap into a small container before a node gets its budget, unless that budget needs the whole heap.</summary>
+    public void FitHeap(RaftKvOptions options, IFileSystem files)
+    {
+        if (IsMeasured && options.MemoryBytes <= MemoryDefaults.Budget(available, ownsProcess: true) && FindContainer().Limit is { } container
+            && !LargeDataMark.IsSet(files, options.DataDirectory))
+            LowerHeap(container, !options.OwnsProcess);
+    }
+
     /// <summary>Creates the budget of a node.</summary>
     /// <param name="options">Options of the node.</param>
     /// <param name="shards">Number of its shards.</param>
@@ -96,8 +106,9 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
     public MemoryBudget CreateBudget(RaftKvOptions options, int shards, bool takesAll = false)
     {
         var isShared = options.MemoryBytes == 0;
-        var isEmbedded = !options.OwnsProcess && IsMeasured;
-        var heap = (isEmbedded ? FitHeap() : null) ?? available;
+        var heap = (IsMeasured ? LoweredHeap() : null) ?? available;
+        // A server's budget leaves the room for its requests only in a heap of the original size.
+        var watchesHeap = IsMeasured && (!options.OwnsProcess || heap < available);
         var bytes = isShared && takesAll ? available : BudgetOf(options, shards);
         MemoryBudget budget = null!;
         return budget = new MemoryBudget(Limit, shards)
@@ -108,7 +119,7 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
             HeapCut = available - heap,
             RoomForPages = () => MakeRoomForPages(budget.BytesOf(MemoryPart.Pages), shards),
             SpareOnMachine = IsMeasured && options.FixedStoreMemoryBytes is null ? MeasureSpare : null,
-            Heap = isEmbedded ? LazyInitializer.EnsureInitialized(ref _heap, CreateHeap) : null,
+            Heap = watchesHeap ? LazyInitializer.EnsureInitialized(ref _heap, CreateHeap) : null,
         };
 
         long Limit() => isShared ? Math.Max(MemoryDefaults.LeastBudget, bytes / Math.Max(1, Volatile.Read(ref _sharingNodes))) : bytes;

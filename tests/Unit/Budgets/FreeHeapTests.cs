@@ -38,18 +38,31 @@ public sealed class FreeHeapTests
         Assert.Equal(isFull, new FreeHeap(() => 100, collects => collects ? liveBytes : 200, () => 0).IsFullWithoutGarbage());
 
     [Theory]
-    [InlineData(192, 256, 160L)]
-    [InlineData(384, 512, 352L)]
-    [InlineData(450, 600, 440L)]
-    [InlineData(480, 640, null)]
-    [InlineData(200, 256, null)]
-    public void Only_the_default_limit_of_the_heap_is_lowered_to_fit_a_small_container(long present, long container, long? expected) =>
-        Assert.Equal(expected * Mebibyte, HeapLimit.Choose(present * Mebibyte, container * Mebibyte));
+    [InlineData(192, 256, 160L, 160L)]
+    [InlineData(240, 320, 208L, 224L)]
+    [InlineData(384, 512, 352L, null)]
+    [InlineData(450, 600, 440L, null)]
+    [InlineData(480, 640, null, null)]
+    [InlineData(200, 256, null, null)]
+    public void Only_the_default_limit_of_the_heap_is_lowered_to_fit_a_small_container(long present, long container, long? embedded, long? server)
+    {
+        Assert.Equal(embedded * Mebibyte, HeapLimit.Choose(present * Mebibyte, container * Mebibyte, hasApplication: true));
+        Assert.Equal(server * Mebibyte, HeapLimit.Choose(present * Mebibyte, container * Mebibyte, hasApplication: false));
+    }
+
+    [Theory]
+    [InlineData(160L, true)]
+    [InlineData(null, false)]
+    public void A_server_measures_its_heap_only_if_that_was_lowered(long? lowered, bool measures)
+    {
+        var process = new ProcessMemory(192 * Mebibyte, static _ => 0) { LoweredHeap = () => lowered * Mebibyte };
+        Assert.Equal(measures, process.CreateBudget(new() { OwnsProcess = true }, shards: 1).Requests.Input.Heap is not null);
+    }
 
     [Fact]
     public void The_largest_request_follows_the_lowered_heap_and_no_budget_does()
     {
-        var process = new ProcessMemory(384 * Mebibyte, static _ => 0) { FitHeap = static () => 352 * Mebibyte };
+        var process = new ProcessMemory(384 * Mebibyte, static _ => 0) { LoweredHeap = static () => 352 * Mebibyte };
         Assert.Equal(304 * Mebibyte, new RequestMemory(process.CreateBudget(new(), shards: 1)).LargestRequest);
         Assert.Equal(384 * Mebibyte, process.CreateBudget(new(), shards: 1, takesAll: true).Limit);
     }

@@ -64,6 +64,27 @@ public sealed class PageGrowthTests : IDisposable
     }
 
     [Theory]
+    [InlineData("0::/", "memory.max", 0, false, true)]
+    [InlineData("4:memory:/", "memory/memory.limit_in_bytes", 0, false, true)]
+    [InlineData("0::/", "memory.max", 108, false, true)]
+    [InlineData("0::/", "memory.max", 109, false, false)]
+    [InlineData("0::/", "memory.max", 0, true, false)]
+    public void The_heap_is_fitted_into_a_container_unless_the_budget_needs_all(string group, string limit, int budget, bool isLarge, bool isFitted)
+    {
+        Write("proc/self/cgroup", group);
+        Write("sys/fs/cgroup/" + limit, $"{256 << 20}");
+        Write(isLarge ? "data/large-data" : "data/other", "");
+        var fits = new List<(long, bool)>();
+        var process = new ProcessMemory(192 << 20, static _ => 0)
+        {
+            FindContainer = () => new(_root), LowerHeap = (container, hasApplication) => fits.Add((container >> 20, hasApplication)),
+        };
+        var options = new RaftKvOptions { OwnsProcess = true, MemoryBytes = budget << 20, DataDirectory = Path.Combine(_root, "data") };
+        process.FitHeap(options, new PhysicalFileSystem());
+        Assert.Equal(isFitted && OperatingSystem.IsLinux() ? [(256, false)] : [], fits);
+    }
+
+    [Theory]
     [InlineData(256, true)]
     [InlineData(1024, false)]
     public void Pages_yield_to_the_buffers_of_sockets_unless_the_group_has_other_room(int limit, bool isYielding)

@@ -11,6 +11,8 @@ internal static class LargeDataMark
 {
     private const string Name = "large-data";
 
+    public static bool IsSet(IFileSystem files, string directory) => files.FileExists(Path.Combine(directory, Name));
+
     /// <summary>True if a node has the mark, or gets it now.</summary>
     /// <param name="files">The file system.</param>
     /// <param name="directory">The data directory.</param>
@@ -18,14 +20,13 @@ internal static class LargeDataMark
     /// <param name="isLarge">True if the data nearly fills the default budget.</param>
     public static bool CheckOrSet(IFileSystem files, string directory, int level, bool isLarge)
     {
-        var path = Path.Combine(directory, Name);
-        if (files.FileExists(path))
+        if (IsSet(files, directory))
             return true;
         if (!isLarge || level >= MemoryShortage.Level)
             return false;
         try
         {
-            AtomicFile.Replace(files, path, []);
+            AtomicFile.Replace(files, Path.Combine(directory, Name), []);
         }
         catch (DiskFullException)
         {
