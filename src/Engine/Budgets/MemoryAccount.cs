@@ -52,7 +52,7 @@ public sealed class MemoryAccount(Func<long> limit)
     public TimeSpan WaitTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
     /// <summary>The heap that an application leaves; null if it always has room for the limit and the exempt allotment.</summary>
-    public FreeHeap? Heap { get; init; }
+    public FreeHeap? Heap { get; set; }
 
     internal TimeProvider Clock { get; init; } = Ambient.Time;
 

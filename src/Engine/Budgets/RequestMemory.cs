@@ -28,14 +28,13 @@ public sealed class RequestMemory
     private const long SmallHeap = 384 << 20;
 
     private readonly FairAllowance<string> _commands = new(Ratio);
-    private readonly FreeHeap? _heap;
     private volatile MemoryBudget _budget;
 
     /// <param name="budget">The budget until the node has started.</param>
     public RequestMemory(MemoryBudget budget)
     {
-        (_budget, _heap) = (budget, budget.Heap);
-        Input = new(LimitOfAccount) { Heap = budget.HeapLimit <= SmallHeap ? _heap : null };
+        _budget = budget;
+        Input = new(LimitOfAccount) { Heap = SmallHeapOf(budget) };
         (Replies, Reads) = (new(LimitOfAccount), new(LimitOfAccount));
     }
 
@@ -63,11 +62,13 @@ public sealed class RequestMemory
         running.Track("requests", MemoryPart.Requests, () => Used);
         running.Requests = this;
         _budget = running;
+        // The start may have lowered the heap.
+        Input.Heap ??= SmallHeapOf(running);
     }
 
     /// <summary>True if a submitted command may wait.</summary>
     public bool HasRoom(string tenant, long bytes) => _commands.Used + bytes <= FewBytes || _commands.FindNeeded(tenant, bytes) is not { } needed
-        || (needed <= _budget.RequestLimit - _commands.Used && _heap?.HasRoom(needed) is not false);
+        || (needed <= _budget.RequestLimit - _commands.Used && _budget.Heap?.HasRoom(needed) is not false);
 
     /// <summary>True if so many commands wait that the tenant's clients should keep their next ones.</summary>
     public bool HasBacklog(string tenant) =>
@@ -81,8 +82,10 @@ public sealed class RequestMemory
     public void Add(string tenant, long bytes)
     {
         _commands.Add(tenant, bytes);
-        _heap?.Add(bytes);
+        _budget.Heap?.Add(bytes);
     }
+
+    private static FreeHeap? SmallHeapOf(MemoryBudget budget) => budget.HeapLimit <= SmallHeap ? budget.Heap : null;
 
     private long LimitOfAccount() => Math.Min(Math.Max((_budget.Limit - _budget.DataBytes) / 5, _budget.Limit / 12), MaxAccountBytes);
 }

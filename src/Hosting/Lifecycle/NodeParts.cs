@@ -35,7 +35,6 @@ internal sealed class NodeParts
         Options = options.Copy();
         Files = files;
         Memory = ProcessMemory.For(Options);
-        Memory.FitHeap(Options, files);
         Clock = time as ClientClock ?? new ClientClock(time);
         var limits = new CommandLimits { MaxKeyBytes = Options.MaxKeyBytes, MaxValueBytes = Options.MaxValueBytes };
         Renewer = new LockRenewer(_starting);

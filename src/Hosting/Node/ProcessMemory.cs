@@ -91,11 +91,13 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
         return Math.Max(options.StoreMemoryBytes, MemoryBudget.MaxPageBytes(Math.Min(grown, Math.Min(available, 1L << 40)), shards));
     }
 
-    /// <summary>Fits the heap into a small container before a node gets its budget, unless that budget needs the whole heap.</summary>
-    public void FitHeap(RaftKvOptions options, IFileSystem files)
+    /// <summary>Fits the heap into a small container before a node opens its stores, unless its budget needs the whole heap.</summary>
+    /// <param name="options">Options of the node.</param>
+    /// <param name="mayTakeAll">Returns true if all memory of the process can become the node's default.</param>
+    public void FitHeap(RaftKvOptions options, Func<bool> mayTakeAll)
     {
         if (IsMeasured && options.MemoryBytes <= MemoryDefaults.Budget(available, ownsProcess: true) && FindContainer().Limit is { } container
-            && !LargeDataMark.IsSet(files, options.DataDirectory))
+            && !mayTakeAll())
             LowerHeap(container, !options.OwnsProcess);
     }
 

@@ -50,13 +50,17 @@ public sealed class FreeHeapTests
         Assert.Equal(server * Mebibyte, HeapLimit.Choose(present * Mebibyte, container * Mebibyte, hasApplication: false));
     }
 
-    [Theory]
-    [InlineData(160L, true)]
-    [InlineData(null, false)]
-    public void A_server_measures_its_heap_only_if_that_was_lowered(long? lowered, bool measures)
+    [Fact]
+    public void A_server_measures_its_heap_when_its_start_has_lowered_that()
     {
-        var process = new ProcessMemory(192 * Mebibyte, static _ => 0) { LoweredHeap = () => lowered * Mebibyte };
-        Assert.Equal(measures, process.CreateBudget(new() { OwnsProcess = true }, shards: 1).Requests.Input.Heap is not null);
+        long? lowered = null;
+        var process = new ProcessMemory(192 * Mebibyte, static _ => 160 * Mebibyte) { LoweredHeap = () => lowered };
+        var requests = new RequestMemory(process.CreateBudget(new() { OwnsProcess = true }, shards: 1));
+        requests.Add("tenant", 8 * Mebibyte);
+        Assert.Equal((true, false), (requests.HasRoom("tenant", Mebibyte), requests.Input.ExceedsHeap(8 * Mebibyte)));
+        lowered = 160 * Mebibyte;
+        requests.AttachTo(process.CreateBudget(new() { OwnsProcess = true }, shards: 1));
+        Wait.Until(() => !requests.HasRoom("tenant", Mebibyte) && requests.Input.ExceedsHeap(8 * Mebibyte));
     }
 
     [Fact]

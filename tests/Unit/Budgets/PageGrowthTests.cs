@@ -64,23 +64,25 @@ public sealed class PageGrowthTests : IDisposable
     }
 
     [Theory]
-    [InlineData("0::/", "memory.max", 0, false, true)]
-    [InlineData("4:memory:/", "memory/memory.limit_in_bytes", 0, false, true)]
-    [InlineData("0::/", "memory.max", 108, false, true)]
-    [InlineData("0::/", "memory.max", 109, false, false)]
-    [InlineData("0::/", "memory.max", 0, true, false)]
-    public void The_heap_is_fitted_into_a_container_unless_the_budget_needs_all(string group, string limit, int budget, bool isLarge, bool isFitted)
+    [InlineData("0::/", "memory.max", 0, 6, "other", true)]
+    [InlineData("4:memory:/", "memory/memory.limit_in_bytes", 0, 6, "other", true)]
+    [InlineData("0::/", "memory.max", 108, 4, "other", true)]
+    [InlineData("0::/", "memory.max", 109, 6, "other", false)]
+    [InlineData("0::/", "memory.max", 0, 6, "large-data", false)]
+    [InlineData("0::/", "memory.max", 0, 3, "other", false)]
+    public void The_heap_is_fitted_into_a_container_unless_the_budget_may_need_all(
+        string group, string limit, int budget, int level, string file, bool isFitted)
     {
         Write("proc/self/cgroup", group);
         Write("sys/fs/cgroup/" + limit, $"{256 << 20}");
-        Write(isLarge ? "data/large-data" : "data/other", "");
+        Write("data/" + file, "");
         var fits = new List<(long, bool)>();
         var process = new ProcessMemory(192 << 20, static _ => 0)
         {
             FindContainer = () => new(_root), LowerHeap = (container, hasApplication) => fits.Add((container >> 20, hasApplication)),
         };
-        var options = new RaftKvOptions { OwnsProcess = true, MemoryBytes = budget << 20, DataDirectory = Path.Combine(_root, "data") };
-        process.FitHeap(options, new PhysicalFileSystem());
+        process.FitHeap(new() { OwnsProcess = true, MemoryBytes = budget << 20 },
+            () => LargeDataMark.IsPossible(new PhysicalFileSystem(), Path.Combine(_root, "data"), level));
         Assert.Equal(isFitted && OperatingSystem.IsLinux() ? [(256, false)] : [], fits);
     }
 

@@ -11,7 +11,9 @@ internal static class LargeDataMark
 {
     private const string Name = "large-data";
 
-    public static bool IsSet(IFileSystem files, string directory) => files.FileExists(Path.Combine(directory, Name));
+    /// <summary>True if an existing data directory has the mark, or may get it when its stores have opened.</summary>
+    public static bool IsPossible(IFileSystem files, string directory, int level) =>
+        level < MemoryShortage.Level || files.FileExists(Path.Combine(directory, Name));
 
     /// <summary>True if a node has the mark, or gets it now.</summary>
     /// <param name="files">The file system.</param>
@@ -20,13 +22,14 @@ internal static class LargeDataMark
     /// <param name="isLarge">True if the data nearly fills the default budget.</param>
     public static bool CheckOrSet(IFileSystem files, string directory, int level, bool isLarge)
     {
-        if (IsSet(files, directory))
+        var path = Path.Combine(directory, Name);
+        if (files.FileExists(path))
             return true;
         if (!isLarge || level >= MemoryShortage.Level)
             return false;
         try
         {
-            AtomicFile.Replace(files, Path.Combine(directory, Name), []);
+            AtomicFile.Replace(files, path, []);
         }
         catch (DiskFullException)
         {

@@ -190,6 +190,7 @@ internal static class NodeStarter
             opened.Push(directory);
             if (!environment.IsAlone)
                 RecoveryMark.Check(files, directory);
+            environment.Memory?.FitHeap(options, () => !directory.IsNew && LargeDataMark.IsPossible(files, directory.FullPath, directory.Level));
             if (!directory.IsNew)
                 ChangeShards(options, environment, directory, NodeLog.Create(loggers));
             directory.DeleteUnusedStores();

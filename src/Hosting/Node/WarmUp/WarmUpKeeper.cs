@@ -23,7 +23,7 @@ internal sealed partial class WarmUpKeeper(NodeRuntime runtime, Func<Cancellatio
     public bool IsDue(KeeperRound round) => !_hasRun && warmUp is not null && runtime.Members.Members.Count > 1 && HasRoom;
 
     private bool HasRoom => !DescriptorReserve.IsShort && runtime.Memory.Shortage is null
-        && MemoryDefaults.Available - GC.GetTotalMemory(forceFullCollection: false) >= 2 * WarmUp.MaxHeapBytes;
+        && MemoryDefaults.Available - runtime.Memory.HeapCut - GC.GetTotalMemory(forceFullCollection: false) >= 2 * WarmUp.MaxHeapBytes;
 
     public async Task ReconcileAsync(KeeperRound round, CancellationToken cancellationToken)
     {
