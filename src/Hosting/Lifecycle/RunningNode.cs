@@ -360,7 +360,6 @@ internal sealed class RunningNode : INodeOwner, IAsyncDisposable
             new DamagedStores(Open, Open.Directory.Files, _logger),
             new DirectoryKeeper(Open),
             new ContainerKeeper(isReal ? ClientSockets.OfProcess : null, !options.OwnsProcess, _logger),
-            new NativeHeapKeeper(isNeeded: isReal && !options.OwnsProcess),
             new WarmUpKeeper(Runtime, isReal ? WarmUp.OfProcess : null, _firstReady, _node.Clock, _logger),
             _readiness,
         ];
