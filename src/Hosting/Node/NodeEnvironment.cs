@@ -25,6 +25,9 @@ internal sealed record NodeEnvironment
     /// <summary>The memory of the process; null for <see cref="ProcessMemory.For"/>.</summary>
     public ProcessMemory? Memory { get; init; }
 
+    /// <summary>Calls <see cref="ProcessMemory.FitHeap"/>; null for a node that must leave its process alone, such as one of a test.</summary>
+    public Action<Func<bool>>? FitHeap { get; init; }
+
     /// <summary>Returns an unpredictable number other than 0.</summary>
     public required Func<ulong> RandomNumber { get; init; }
 

@@ -96,8 +96,10 @@ internal sealed class ProcessMemory(long available, Func<bool, long> measureHeap
     /// <param name="mayTakeAll">Returns true if all memory of the process can become the node's default.</param>
     public void FitHeap(RaftKvOptions options, Func<bool> mayTakeAll)
     {
-        if (IsMeasured && options.MemoryBytes <= MemoryDefaults.Budget(available, ownsProcess: true) && FindContainer().Limit is { } container
-            && !mayTakeAll())
+        // A heap below the minimum has nothing to spare.
+        if (!IsMeasured || available < MemoryDefaults.Least || FindContainer().Limit is not { } container)
+            return;
+        if (options.MemoryBytes > 0 ? options.MemoryBytes <= MemoryDefaults.Budget(available, ownsProcess: true) : !mayTakeAll())
             LowerHeap(container, !options.OwnsProcess);
     }
 

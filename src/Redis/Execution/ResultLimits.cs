@@ -34,7 +34,7 @@ internal sealed class ResultLimits(MemoryAccount account, Action wake) : IDispos
     // The longest recent result. It decreases with each reply.
     private int _expectedBytes;
 
-    /// <summary>Returns false when no reply can be sent any more. Only short results have room then, because a long one would be lost.</summary>
+    /// <summary>Returns false when no reply can be sent any more. No long result is expected then, because it would be lost.</summary>
     public Func<bool> HasClient { get; init; } = static () => true;
 
     /// <summary>True if unsent replies have an allotment.</summary>
@@ -191,8 +191,9 @@ internal sealed class ResultLimits(MemoryAccount account, Action wake) : IDispos
     {
         var least = Math.Max(MinLimit, operation.IsExec ? BytesOfQueued * operation.ExecReplies.Count : 0);
         var expected = (long)_expectedBytes + Math.Min(_expectedBytes, MaxReadLimit / 2);
-        var limit = CommandLink.LimitFor(Math.Max(Math.Max(least, expected), operation.NeededBytes));
-        return limit <= RespOperation.UncountedResultBytes || HasClient() ? limit : RespOperation.UncountedResultBytes;
+        if (expected > RespOperation.UncountedResultBytes && !HasClient())
+            expected = RespOperation.UncountedResultBytes;
+        return CommandLink.LimitFor(Math.Max(Math.Max(least, expected), operation.NeededBytes));
     }
 
     private static long CostOf(RespOperation operation, long resultBytes) =>

@@ -67,6 +67,7 @@ public sealed class PageGrowthTests : IDisposable
     [InlineData("0::/", "memory.max", 0, 6, "other", true)]
     [InlineData("4:memory:/", "memory/memory.limit_in_bytes", 0, 6, "other", true)]
     [InlineData("0::/", "memory.max", 108, 4, "other", true)]
+    [InlineData("0::/", "memory.max", 100, 6, "large-data", true)]
     [InlineData("0::/", "memory.max", 109, 6, "other", false)]
     [InlineData("0::/", "memory.max", 0, 6, "large-data", false)]
     [InlineData("0::/", "memory.max", 0, 3, "other", false)]
@@ -84,6 +85,17 @@ public sealed class PageGrowthTests : IDisposable
         process.FitHeap(new() { OwnsProcess = true, MemoryBytes = budget << 20 },
             () => LargeDataMark.IsPossible(new PhysicalFileSystem(), Path.Combine(_root, "data"), level));
         Assert.Equal(isFitted && OperatingSystem.IsLinux() ? [(256, false)] : [], fits);
+    }
+
+    [Fact]
+    public void A_heap_below_the_minimum_is_not_lowered()
+    {
+        Write("proc/self/cgroup", "0::/");
+        Write("sys/fs/cgroup/memory.max", $"{192 << 20}");
+        var isLowered = false;
+        var process = new ProcessMemory(144 << 20, static _ => 0) { FindContainer = () => new(_root), LowerHeap = (_, _) => isLowered = true };
+        process.FitHeap(new(), static () => false);
+        Assert.False(isLowered);
     }
 
     [Theory]

@@ -115,6 +115,7 @@ internal static class NodeStarter
             Files = new RepairingFileSystem(files),
             Locks = bound,
             Memory = memory,
+            FitHeap = mayTakeAll => memory.FitHeap(options, mayTakeAll),
             Clock = clock,
             Instruments = instruments,
             RandomNumber = RandomNumber,
@@ -190,7 +191,7 @@ internal static class NodeStarter
             opened.Push(directory);
             if (!environment.IsAlone)
                 RecoveryMark.Check(files, directory);
-            environment.Memory?.FitHeap(options, () => !directory.IsNew && LargeDataMark.IsPossible(files, directory.FullPath, directory.Level));
+            environment.FitHeap?.Invoke(() => !directory.IsNew && LargeDataMark.IsPossible(files, directory.FullPath, directory.Level));
             if (!directory.IsNew)
                 ChangeShards(options, environment, directory, NodeLog.Create(loggers));
             directory.DeleteUnusedStores();

@@ -49,6 +49,17 @@ public sealed class DepartedClientTests : IDisposable
     }
 
     [Fact]
+    public async Task A_long_transaction_behind_the_failed_command_is_repeated()
+    {
+        var gone = _fixture.Connect();
+        await RunAsync(gone, "SET a 0|GET a|SET b 0");
+        gone.Send(Lines(string.Join('|', ["INCR a", "SETNX b 1", "MULTI", .. Enumerable.Repeat("INCR c", 300), "EXEC"])));
+        gone.Reset();
+        await TurnUntilAsync(() => gone.IsClosed);
+        Assert.Equal("1 300", await RunAsync(_fixture.Connect(), "GET a|GET c"));
+    }
+
+    [Fact]
     public async Task A_disconnected_client_gets_no_repetition_while_an_earlier_write_still_waits()
     {
         var gone = _fixture.Connect();
