@@ -127,7 +127,7 @@ public sealed class LifeTests : IDisposable
         await _cluster.EachAsync(machine => machine.AwaitReadyAsync());
         // The new cluster can have written to the archive by now. The last line of the list ends with the id of the old one.
         var source = $"/mnt/backup --from-cluster {points.Split('\t')[^1]}";
-        await N2.RunAsync(WorstDay("restore /backups").Replace("/backups", source, StringComparison.Ordinal));
+        await N2.RunAsync(WorstDay("raftkv restore /backups").Replace("/backups", source, StringComparison.Ordinal));
         await _cluster.CheckAndWriteAsync(N3);
     }
 
