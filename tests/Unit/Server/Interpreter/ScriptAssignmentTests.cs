@@ -2,7 +2,7 @@ using Xunit;
 
 namespace RaftKv.Tests.Unit.Server.Interpreter;
 
-/// <summary>When an assignment reads its tables and keys, and what it does to a traversal. The replies were recorded from Redis 7.0.</summary>
+/// <summary>An assignment reads its tables and keys in the order of Lua 5.1, and does not disturb a traversal.</summary>
 public sealed class ScriptAssignmentTests
 {
     [Fact]
